@@ -65,6 +65,7 @@ export function evaluateServers(stack: Stack, found: readonly QueriedServer[], n
       ...servers.flatMap((server) => findServerProblems(server, stack)),
       ...queried.flatMap((server) => findFailedUnits(server, stack)),
       ...withRunbook(formatDocsPath("runbooks/server-down.md"), findMissingCertificates(queried)),
+      ...withRunbook(formatDocsPath("runbooks/drift.md"), findMissingPrograms(queried, stack)),
       ...withRunbook(formatDocsPath("runbooks/drift.md"), findMinQuorumProblems(samples, queried.length, stack)),
       ...withRunbook(formatDocsPath("runbooks/server-down.md"), findStaleSkips(queried, stack)),
     ],
@@ -256,6 +257,13 @@ function findMissingCertificates(servers: readonly QueriedServer[]): string[] {
   return servers
     .filter(({ facts }) => facts?.version !== undefined && !facts.certificateExpires)
     .map(({ name }) => `${name} does not present a TLS certificate on its HTTPS port`);
+}
+
+function findMissingPrograms(servers: readonly QueriedServer[], stack: Stack): string[] {
+  return servers.flatMap(({ name, view }) => {
+    const programs = getSamples(view).at(-1)?.missingPrograms ?? [];
+    return programs.map((program) => `${name} lacks the current version of ${program}: ${formatDeployHint(stack)}`);
+  });
 }
 
 function findMinQuorumProblems(samples: readonly Sample[], serverCount: number, stack: Stack): string[] {

@@ -44,12 +44,12 @@ const scriptPath = `${scriptDir}/alerts.py`;
 const configPath = `${scriptDir}/alerts.json`;
 const shellCommand = `exec \`command -v python3 || echo /usr/libexec/platform-python\` -ISu ${scriptPath} ${configPath}`;
 
-export const sendTestAlert: Command = [{ script: "alerts/test.sh", args: [configPath, shellCommand] }];
+export const sendTestAlert: Command = [{ script: "alerts/test.sh", args: [scriptPath, shellCommand] }];
 
 /** Returns the script, its configuration and the systemd units for one ECS server. */
 export function buildAlertFiles(alerts: AlertConfig, serverName: string): ConsulFile[] {
   return [
-    publicFile(scriptPath, "0644", bundleScript()),
+    buildAlertProgram(),
     secretFile(configPath, "0600", JSON.stringify(buildScriptConfig(alerts, serverName))),
     unitFile("consul-alerts.service", service),
     unitFile("consul-alerts.timer", timer),
@@ -57,18 +57,10 @@ export function buildAlertFiles(alerts: AlertConfig, serverName: string): Consul
 }
 
 /** One file is replaced atomically, so a run during an update never mixes two versions. */
-function bundleScript(): string {
+export function buildAlertProgram(): ConsulFile {
   const source = modules.map((name) => readFileSync(join(__dirname, `${name}.py`), "utf8")).join("");
   const localImport = new RegExp(`^from (${modules.join("|")}) import .*\n`, "gm");
-  return inlineNumbers(stripComments(source.replace(localImport, "")));
-}
-
-/** Replaces each constant such as `MAX_LEVEL = 2` with its value, because user data has no room for their names. */
-function inlineNumbers(script: string): string {
-  const definition = /^([A-Z_]+) = ([\d.]+)\n/gm;
-  const values = new Map([...script.matchAll(definition)].map(([, name, value]) => [name, value]));
-
-  return script.replace(definition, "").replace(/\w+/g, (word) => values.get(word) ?? word);
+  return publicFile(scriptPath, "0755", stripComments(source.replace(localImport, "")));
 }
 
 function buildScriptConfig(alerts: AlertConfig, sender: string): object {
@@ -105,7 +97,7 @@ function buildScriptConfig(alerts: AlertConfig, sender: string): object {
 
 /**
  * Independent of Consul, its disk and the watchdog, so it runs when they fail, and a slow receiver delays none of them.
- * The first condition disables it after a rollback to a release that does not have the script.
+ * The first condition disables it until the script has arrived, and after a rollback to a release without it.
  */
 const service = `[Unit]
 Description=Alerts of Consul

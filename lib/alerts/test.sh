@@ -1,3 +1,3 @@
 # shellcheck shell=sh
-# test.sh CONFIG_FILE COMMAND: sends a test message. Prints "sent", "not deployed", or why it failed.
+# test.sh SCRIPT COMMAND: sends a test message. Prints "sent", "not deployed", or why it failed.
 if [ -e "$1" ]; then sh -c "$2 test"; else echo "not deployed"; fi

@@ -48,6 +48,8 @@ export interface Sample {
   readonly runs: string;
   /** Autopilot's min_quorum, or 0 if unknown. */
   readonly minQuorum: number;
+  /** The programs that the instance's user data refers to, and that it lacks in that version. */
+  readonly missingPrograms?: readonly string[];
   /**
    * The systemd state of consul.service, such as "start-pre" or "absent", or why the watchdog has stopped Consul, such
    * as "disk-full". Set only if Consul does not respond.
@@ -102,6 +104,8 @@ export interface QuorumPassed {
   readonly versions: ReadonlyMap<string, string>;
   /** Digests of the running configuration by server name, for the servers that were probed. */
   readonly configDigests: ReadonlyMap<string, string>;
+  /** Those of them that lack a program. */
+  readonly withoutPrograms: readonly string[];
   readonly minQuorum: number;
 }
 
@@ -493,5 +497,6 @@ function checkLeader(peers: readonly Server[], query: QuorumQuery): QuorumResult
     versions: new Map(leaderReport?.health?.Servers.map(({ Name, Version }) => [Name, Version])),
     minQuorum: leaderReport?.minQuorum ?? 0,
     configDigests: new Map(peers.map(({ name }, i) => [name, latestSamples[i]?.runs ?? ""])),
+    withoutPrograms: peers.filter((_, i) => latestSamples[i]?.missingPrograms?.length).map(({ name }) => name),
   };
 }

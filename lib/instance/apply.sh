@@ -15,7 +15,19 @@ read_upload() {
   printf %s "$SENDER" >"$upload/sender"
   openssl pkeyutl -derive -inkey "$upload/key" -peerkey "$upload/sender" | base64 >"$upload/shared"
   printf %s "$KEY" | decrypt shared >"$upload/passphrase" &&
-    cat "$upload"/part-* | decrypt passphrase | gunzip >"$user_data"
+    cat "$upload"/part-* | decrypt passphrase | gunzip >"$upload/text" &&
+    grep -v '^#program ' "$upload/text" >"$user_data"
+}
+
+# Earlier versions stay, because a reboot can run earlier user data.
+store_programs() {
+  store=/var/lib/consul-programs
+  sed -n 's/^#program //p' "$upload/text" | while read -r encoded; do
+    mkdir -p $store
+    printf %s "$encoded" | base64 -d | gunzip >$store/new.$$
+    sync $store/new.$$
+    mv $store/new.$$ "$store/$(sha256sum <$store/new.$$ | cut -c 1-64)"
+  done
 }
 
 # ECS promises the new user data only after a restart, which need not include a reboot from inside the instance. If
@@ -53,6 +65,8 @@ if ! read_upload || [ "$(grep -v '^config=' "$user_data" | sha256sum | cut -c 1-
   echo "apply: the upload is incomplete, as after a reboot; nothing was changed" >&2
   exit 1
 fi
+
+store_programs
 
 status=0
 if [ -e /etc/systemd/system/consul.service ]; then

@@ -4,13 +4,12 @@ import { ConsulFile } from "../consul/node";
 import { readScript, ScriptPath, stripComments } from "../consul/scripts";
 import { decodeDense, encodeDense, pythonDecoder } from "./dense-encoding";
 import { dataMount, etcDir } from "../consul/config/instance-layout";
-import { minifyFile, minifyShell } from "./minify";
 
 /** ECS accepts 32 KB of user data, measured before base64 encoding (RunInstances, ModifyInstanceAttribute). */
 export const userDataLimit = 32 * 1024;
 
 /** Leaves room for the boothook's header. */
-const maxBodySize = userDataLimit - 512;
+const maxBodySize = userDataLimit - 1024;
 
 const archiveEnd = "END_OF_PACK";
 const gzipArchiveStart = `base64 -d <<'${archiveEnd}' | gzip -dc >"$stage/pack"`;
@@ -64,9 +63,7 @@ export function renderBoothookBody(
 
   // Similar files compress better next to each other.
   const sortedFiles = files.toSorted((a, b) => (a.path < b.path ? -1 : 1));
-  const minifiedFileLines = sortedFiles.map(minifyFile).flatMap(renderStagedFile);
-  const setupText = stripComments(`${preamble.join("\n")}\n`);
-  return renderDenseArchive([minifyShell(setupText), ...minifiedFileLines, minifyShell(scriptText)]);
+  return renderDenseArchive([stripComments(preamble.join("\n")), ...sortedFiles.flatMap(renderStagedFile), scriptText]);
 }
 
 function renderStagedFile(file: ConsulFile): string[] {

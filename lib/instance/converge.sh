@@ -1,7 +1,7 @@
 # shellcheck shell=sh disable=SC2154 # user-data.ts sets the variables listed below.
 # The last part of a server's user data. Applies the files in $stage at each boot, and on a running instance if
-# CONSUL_APPLY is set (apply.sh). Uses the variables of staged-files.sh, config and start (digests), units (a list), lib
-# and acl (directories), left_marker and watchdog_marker (paths) and legacy_servers (a count).
+# CONSUL_APPLY is set (apply.sh). Uses the variables of staged-files.sh, config and start (digests), units and programs
+# (lists), lib and acl (directories), left_marker and watchdog_marker (paths) and legacy_servers (a count).
 log() { echo "consul-converge: $*"; }
 
 if [ -n "${CONSUL_APPLY:-}" ] && [ -e "$left_marker" ]; then
@@ -23,6 +23,16 @@ if [ "${CONSUL_APPLY:-}" = reload ] && [ -z "$cannot_start" ] && needs_restart; 
   echo "restart needed"
   exit 0
 fi
+
+# Each program is PATH:DIGEST (programs.ts). Until apply.sh has stored that version, the installed one stays.
+checksums=
+for program in $programs; do
+  path=${program%:*} source=/var/lib/consul-programs/${program#*:}
+  [ -s "$source" ] || source=$path
+  [ ! -s "$source" ] || put "$path" 0755 root <"$source"
+  checksums="$checksums${program#*:}  $path\n"
+done
+[ -z "$checksums" ] || printf %b "$checksums" | put "$lib/programs.sha256" 0644 root
 
 install_staged_files "$etc"/* "$acl"/* "$lib"/*.* /etc/systemd/system/consul-snapshot.* /etc/systemd/system/consul-alerts.*
 # systemd keeps listing a failed unit after its file is removed, and `status` would report it.

@@ -50,6 +50,9 @@ get_error() {
 # The digests of the configuration that Consul was started with or last reloaded.
 running_digests=$(cat /run/consul.runs 2>/dev/null) || running_digests=
 
+missing_programs=$(LC_ALL=C sha256sum -c /usr/local/lib/consul/programs.sha256 2>/dev/null |
+  sed -n 's|^.*/\(.*\): FAILED.*|"\1"|p' | paste -sd , -)
+
 sample=0
 while [ "$sample" -lt "$1" ]; do
   [ "$sample" -eq 0 ] || sleep "$2"
@@ -65,7 +68,8 @@ while [ "$sample" -lt "$1" ]; do
 
   min_quorum=$(api_rows operator/autopilot/configuration . MinQuorum 2>/dev/null) || min_quorum=
   # Read the local Raft state last: a caught-up server has then applied the index that the leader reported earlier.
-  printf '{"leader":%s,"health":%s,"raft":%s,"members":[%s],"self":{%s},"runs":"%s","minQuorum":%s}\n' "$leader" \
+  printf '{"leader":%s,"health":%s,"raft":%s,"members":[%s],"self":{%s},"runs":"%s","minQuorum":%s,' "$leader" \
     "$(get_json operator/autopilot/health)" "$(get_json operator/raft/configuration)" "$(get_server_members)" \
     "$(get_raft_state)" "${running_digests% *}" "${min_quorum:-0}"
+  printf '"missingPrograms":[%s]}\n' "$missing_programs"
 done

@@ -7,13 +7,14 @@ import { gzipSync } from "zlib";
 import { chunk } from "../util/collections";
 import type { CommandResult } from "../transport/transport";
 import { Command, encrypt } from "../consul/commands";
+import { findReferencedPrograms } from "./programs";
 import { UserData } from "./user-data";
 
 /** Characters of encrypted text that fit into one command, next to upload.sh and next to apply.sh. */
-const partLength = { upload: 15_000, apply: 12_500 } as const;
+const partLength = { upload: 15_000, apply: 12_000 } as const;
 
 /**
- * Uploads user data and applies it. This takes two commands, or three for user data near the size limit.
+ * Uploads user data with the programs that it refers to, and applies it. This takes two to four commands.
  * @param run runs a command on the instance
  * @returns the output of apply.sh, which `parseApplyResult` reads, or the first failure. Repeat the call to retry.
  */
@@ -24,7 +25,10 @@ export async function applyUserData(
 ): Promise<CommandResult> {
   const id = randomUUID();
   const passphrase = randomBytes(32).toString("hex");
-  const encrypted = encrypt(gzipSync(text, { level: 9 }), passphrase);
+  const programLines = findReferencedPrograms(text).map(
+    ({ content }) => `#program ${gzipSync(content).toString("base64")}\n`,
+  );
+  const encrypted = encrypt(gzipSync(programLines.join("") + text, { level: 9 }), passphrase);
 
   // Even small user data needs one upload, which returns the public key.
   const split = Math.max(1, encrypted.length - partLength.apply);

@@ -9,7 +9,7 @@ import { readApiScript } from "../consul/scripts";
 import { digest, fingerprint, splitFingerprints } from "../consul/config/secrets";
 import { buildSnapshotFiles, SnapshotConfig } from "../snapshots/snapshots";
 import { watchdogMarker } from "../consul/config/watchdog";
-import { checkUserDataSize, renderBoothookBody } from "./boothook";
+import { checkUserDataSize, renderBoothookBody, userDataLimit } from "./boothook";
 import {
   aclDir,
   buildMirrorFile,
@@ -20,6 +20,7 @@ import {
   scriptDir,
   scriptFile,
 } from "../consul/config/instance-layout";
+import { formatProgramReference, listPrograms } from "./programs";
 import { buildServerUnits } from "./units";
 
 export interface ServerInstanceConfig extends ConsulDownload {
@@ -81,7 +82,17 @@ export function measureUserData(server: ServerInstanceConfig): number {
 }
 
 function assembleUserData(server: ServerInstanceConfig): UserData {
+  const programPaths = listPrograms().map(({ path }) => path);
+  const preferred = assembleWithout(server, programPaths.slice(0, 1));
+
+  return Buffer.byteLength(preferred.text) <= userDataLimit ? preferred : assembleWithout(server, programPaths);
+}
+
+/** @param programPaths the files that the user data only refers to */
+function assembleWithout(server: ServerInstanceConfig, programPaths: readonly string[]): UserData {
   const files = buildServerFiles(server);
+  const programs = files.filter(({ path }) => programPaths.includes(path));
+  const included = files.filter((file) => !programs.includes(file));
   const restartDigest = computeRestartDigest(server, files);
 
   const units = ["consul.service", "consul-acl.service", "consul-grow.timer"];
@@ -97,7 +108,8 @@ function assembleUserData(server: ServerInstanceConfig): UserData {
   ];
   const body = [
     `start=${restartDigest}`,
-    ...renderBoothookBody(files, ["scripts/api.sh", "instance/staged-files.sh", "instance/converge.sh"], setup),
+    `programs="${programs.map(formatProgramReference).join(" ")}"`,
+    ...renderBoothookBody(included, ["scripts/api.sh", "instance/staged-files.sh", "instance/converge.sh"], setup),
   ];
 
   const configDigest = digest([...header, ...body].join("\n")).slice(0, 16);

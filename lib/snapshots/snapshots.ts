@@ -56,6 +56,7 @@ function renderSnapshotService(snapshots: SnapshotConfig, server: { address: str
   return `[Unit]
 Description=Snapshot of Consul, where this server leads
 After=consul.service
+ConditionPathExists=${scriptDir}/snapshot.sh
 
 [Service]
 Type=oneshot

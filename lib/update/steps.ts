@@ -8,7 +8,7 @@ import { hasExpiringCertificates, renewCertificates } from "./changes/certificat
 import { installGossipKeys, mayHaveOldCredentials, removeOldCredentials } from "./changes/credentials";
 import { registerContentsFolder, syncContents, syncPeerings } from "./changes/data";
 import { takeFirstSnapshot } from "./changes/first-snapshot";
-import { configureInstance, growDataDisk, stopInstance } from "./changes/instance";
+import { configureInstance, growDataDisk, sendPrograms, stopInstance } from "./changes/instance";
 import {
   createManagementToken,
   lacksManagementToken,
@@ -73,6 +73,12 @@ export const steps = {
     when: "Its configuration changed or has drifted",
     lock: "required",
     apply: configureInstance,
+  }),
+  sendPrograms: defineStep({
+    title: "Send the programs that user data leaves out",
+    when: "An instance is new, has a new image, or has lost one",
+    lock: "required",
+    apply: sendPrograms,
   }),
   stopInstance: defineStep({
     title: "Stop an instance",

@@ -5,6 +5,7 @@ import type { ConfigTree } from "../consul/config/tree";
 import type { GossipKeys } from "../consul/config/gossip";
 import type { ManagementTokens } from "../consul/acl/management-token";
 import type { TargetSettings } from "../consul/versions/upgrade";
+import type { UserData } from "../instance/user-data";
 import type { QuorumGate } from "../transport/quorum-gate";
 import type { Transport } from "../transport/transport";
 import type { CertificateMonitor } from "./certificate-monitor";
@@ -57,6 +58,8 @@ export interface RemoteUpdate extends ServersUpdate {
 export interface EcsUpdate extends RemoteUpdate {
   readonly cloud: Pick<Cloud, "storeUserData" | "power">;
   readonly settings: UpdateSettings & { readonly downloadMirror: string; readonly downloadSha256: string };
+  /** A server's desired user data. Undefined while it depends on a resource that the update has not reached. */
+  readonly getUserData: (server: string) => Promise<UserData | undefined>;
   /** A server's new certificate and its private key, in PEM. */
   readonly getCertificate: (server: string) => Promise<string | undefined>;
 }

@@ -38,7 +38,6 @@ function readUserData({ resources }: Pick<ProgramRun, "resources">): string {
 describe("consul:alerts", () => {
   const { environment, servers } = readClusterArgs("prod");
 
-  /** Shared, because user data with alerts is slow to compress. */
   let sharedRun: ReturnType<typeof runFixture> | undefined;
   const runWithAlerts = () =>
     (sharedRun ??= runFixture("prod-servers", (config) => (config["consul:alerts"] = JSON.stringify(alerts))));

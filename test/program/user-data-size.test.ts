@@ -1,8 +1,10 @@
-import { equal, ok, rejects } from "assert/strict";
+import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { createHash } from "crypto";
 import { runFixture } from "../../cli/offline/fixtures";
 import { stackConfig } from "../../cli/project/stack-file";
-import { userDataLimit } from "../../lib/instance/boothook";
+import { scriptFile } from "../../lib/consul/config/instance-layout";
+import { decompressUserData, userDataLimit } from "../../lib/instance/boothook";
+import { findReferencedPrograms } from "../../lib/instance/programs";
 import { editConfigBlock } from "../support/program/edit";
 import { itInFullRun } from "../support/runner/scope";
 import { createMockProviders, renderProd } from "../support/system/prod-servers";
@@ -55,35 +57,41 @@ async function readRejectedSize(config: Config): Promise<number> {
 }
 
 describe("the size of the servers' user data", () => {
-  it("is at most 29 KB with five servers, a bucket, alerts and real certificates during a rotation", async () => {
-    const { servers } = await renderProd({ ...createLargestConfig(), ...rotation }, createMockProviders());
+  it("has room for 10 KB of extraConfig with five servers, a bucket and alerts, during a rotation", async () => {
+    const config = { ...createLargestConfig(createConfig(10 * 1024)), ...rotation };
+    const { servers } = await renderProd(config, createMockProviders());
 
     equal(servers.length, 5);
     for (const { userData, tags } of servers) {
-      ok(userData.length <= 29 * 1024, `${userData.length} bytes`);
+      ok(userData.length <= userDataLimit, `${userData.length} bytes`);
+      match(userData, /^[\n -~]*$/);
+      ok(decompressUserData(userData).includes(scriptFile("instance/disk.sh").content), "a script was rewritten");
       ok(Object.values(tags).every(({ length }) => length <= 128));
     }
   });
 
-  itInFullRun("has room in that case for 4 KB of extraConfig that does not compress", async () => {
-    const config = { ...createLargestConfig(createConfig(4096)), ...rotation };
-    const { servers } = await renderProd(config, createMockProviders());
+  it("leaves out only the program for alerts if the others fit", async () => {
+    const { servers } = await renderProd(createLargestConfig(), createMockProviders());
 
-    equal(servers.filter(({ userData }) => userData.length <= userDataLimit).length, 5);
+    const paths = findReferencedPrograms(servers[0]?.userData ?? "").map(({ path }) => path);
+    deepEqual(paths, ["/usr/local/lib/consul/alerts.py"]);
   });
 
   it("is checked for a rotation in an offline preview, before one starts", async () => {
-    await readRejectedSize(createConfig(13_300));
+    await readRejectedSize(createConfig(18_000));
   });
 
   it("leaves room for a rotation with the longest extraConfig that earlier releases could deploy", async () => {
-    // Commit 5c2ef59b accepts about 8,450 characters, with real certificates and no rotation.
-    const { resources } = await runFixture("prod-servers", undefined, undefined, createConfig(8_500));
+    // Commit 502ee5d0 accepts less than this, even without backups.
+    const config = createConfig(16_300);
+    delete config["consul:backups"];
+
+    const { resources } = await runFixture("prod-servers", undefined, undefined, config);
     equal(resources.filter(({ type }) => type.endsWith(":Instance")).length, 3);
   });
 
   itInFullRun("is close to the limit, and within it, when the largest accepted settings rotate", async () => {
-    const tooLong = 14_000;
+    const tooLong = 18_000;
     const excess = (await readRejectedSize(createConfig(tooLong))) - userDataLimit;
 
     // Each character takes a little less than one byte.

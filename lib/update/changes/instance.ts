@@ -68,9 +68,7 @@ export async function configureInstance(
 
   const action = mode === "reload" ? "reload" : "restart";
   update.log.progress(`${server}: ${action}ing Consul, the instance keeps running`);
-  const output = await runWithRetry(update, instance, () =>
-    applyUserData((command) => runOnHost(transport, instance, command, applyTimeoutSeconds), userData, action),
-  );
+  const output = await upload(update, instance, userData, action);
   if (output === undefined) return repairByBooting(update, instance, userData);
 
   const applied = parseApplyResult(output);
@@ -79,6 +77,23 @@ export async function configureInstance(
     return configureInstance(update, server, userData, "upgrade", waitUntilSafeToStop);
   }
   update.log.progress(`${server}: ${appliedMessages[applied]}`);
+}
+
+/** For a server that already runs this user data. Consul neither reloads nor restarts. */
+export async function sendPrograms(update: EcsUpdate, server: string, userData: UserData): Promise<void> {
+  update.log.progress(`${server}: sending the programs that its user data refers to`);
+  await upload(update, await findHost(update.transport, server), userData, "reload");
+}
+
+function upload(
+  update: EcsUpdate,
+  instance: Host,
+  userData: UserData,
+  action: "reload" | "restart",
+): Promise<string | undefined> {
+  return runWithRetry(update, instance, () =>
+    applyUserData((command) => runOnHost(update.transport, instance, command, applyTimeoutSeconds), userData, action),
+  );
 }
 
 /**

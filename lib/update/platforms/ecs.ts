@@ -1,5 +1,6 @@
 // Updates Consul servers on ECS one at a time, while the others keep quorum.
 
+import { setTimeout as sleep } from "timers/promises";
 import { certificateDates } from "../../consul/commands";
 import { getUpdateEffect, InstanceDiff } from "../../instance/diff";
 import { getInstanceLayout } from "../../consul/config/instance-layout";
@@ -17,10 +18,11 @@ import { runStep } from "../run";
 import { beginUpdate, repairManagementToken } from "../servers";
 import { steps } from "../steps";
 import type { EcsUpdate } from "../update";
+import { sendMissingPrograms } from "./ecs-repair";
 
 /** @param userData returns the desired user data, by server */
 export function createEcsUpdate(
-  args: Omit<EcsUpdate, "gate" | "certificates"> & CertificateMonitorArgs,
+  args: Omit<EcsUpdate, "gate" | "certificates" | "getUserData"> & CertificateMonitorArgs,
   userData: ReadonlyMap<string, () => Promise<UserData>>,
 ): EcsUpdate {
   const certificates = new CertificateMonitor(args, certificateDates);
@@ -31,7 +33,11 @@ export function createEcsUpdate(
     }
   });
 
-  const update: EcsUpdate = { ...args, certificates, gate };
+  // The gate also runs in a hook that the data disks wait for, and user data has their IDs.
+  const getUserData = (server: string) =>
+    Promise.race([userData.get(server)?.(), sleep(args.pollIntervalMs, undefined)]);
+
+  const update: EcsUpdate = { ...args, certificates, gate, getUserData };
   return update;
 }
 
@@ -114,6 +120,11 @@ export async function prepareToStopInstance(
       const error = validateVersionChange(version, update.settings.version);
       if (error !== undefined) return { reasons: [error], final: true };
     }
+
+    // Otherwise, a change of the image would leave no server that can send an alert.
+    const sent = await sendMissingPrograms(update, cluster);
+    if (sent.length > 0) return { reasons: sent };
+
     return { reasons: (await rotationStep?.(update.gate.filterActiveHosts(hosts, server))) ?? [] };
   });
 }
@@ -181,7 +192,7 @@ async function settleCluster(
 
     outdated = expected.filter((name) => cluster.configDigests.get(name) !== userData[names.indexOf(name)]?.config);
 
-    const reasons: string[] = [];
+    const reasons = await sendMissingPrograms(update, cluster);
     for (const name of expected) {
       const isOutdated = outdated.includes(name);
       // This server gets the target version later, together with its configuration.

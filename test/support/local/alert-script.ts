@@ -4,7 +4,6 @@ import { execFile, spawnSync } from "child_process";
 import { mkdirSync, writeFileSync } from "fs";
 import { join } from "path";
 import { AlertConfig, buildAlertFiles } from "../../../lib/alerts/alerts";
-import { minifyPython } from "../../../lib/instance/minify-python";
 
 /** The interpreter itself, because a version manager's wrapper is slow. Empty if Python is not installed. */
 export function findPython(): string {
@@ -67,8 +66,7 @@ export function runAlertScript(run: AlertRun): Promise<{ failed: boolean; output
   const { script, config } = renderAlertScript(run);
 
   mkdirSync(directory, { recursive: true });
-  // User data with alerts is short of room.
-  writeFileSync(join(directory, "alerts.py"), minifyPython(script));
+  writeFileSync(join(directory, "alerts.py"), script);
   writeFileSync(join(directory, "alerts.json"), JSON.stringify(config));
 
   const address = run.alerts.servers?.find(({ name }) => name === run.server)?.address ?? "";

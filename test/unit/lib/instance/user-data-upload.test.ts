@@ -6,6 +6,8 @@ import { runAsAgent } from "../../../support/alicloud/assistant-agent";
 import { Invoke, runCommand } from "../../../../lib/alicloud/cloud-assistant";
 import { Command } from "../../../../lib/consul/commands";
 import { userDataLimit } from "../../../../lib/instance/boothook";
+import { digest } from "../../../../lib/consul/config/secrets";
+import { formatProgramReference, listPrograms } from "../../../../lib/instance/programs";
 import { applyUserData } from "../../../../lib/instance/user-data-upload";
 import { CommandResult } from "../../../../lib/transport/transport";
 import { useTempDirPerTest } from "../../../support/runner/temp-dir";
@@ -54,6 +56,18 @@ describe("applyUserData", () => {
 
     equal(readFileSync(join(root, "ran"), "utf8"), userData.text);
     equal(scripts.length, 3);
+  });
+
+  it("stores the programs that the user data refers to, by their digests", async () => {
+    const programs = listPrograms().slice(0, 2);
+    const userData = createUserData(programs.map(formatProgramReference).join(" "));
+
+    deepEqual(await applyUserData(run, userData, "reload"), { output: "restarted\n" });
+
+    const store = join(root, "var/lib/consul-programs");
+    equal(readFileSync(join(root, "ran"), "utf8"), userData.text);
+    equal(readdirSync(store).length, 2);
+    for (const { content } of programs) equal(readFileSync(join(store, digest(content)), "utf8"), content);
   });
 
   it("runs nothing if the instance has lost the upload", async () => {
