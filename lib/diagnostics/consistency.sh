@@ -27,7 +27,8 @@ read_raft_stat() { api_rows agent/self Stats.raft "$1" 2>/dev/null; }
 # fetch FILE PATH: stores the response, and sets `index` to that of its last change.
 fetch() {
   status=$(printf 'header = "X-Consul-Token: %s"\n' "$(cat "$CONSUL_HTTP_TOKEN_FILE")" |
-    curl -K - -s --max-time 10 ${CONSUL_CACERT:+--cacert "$CONSUL_CACERT"} -D headers -o "$1" -w '%{http_code}' \
+    curl -K - -s --noproxy '*' --max-time 10 ${CONSUL_CACERT:+--cacert "$CONSUL_CACERT"} \
+      -D headers -o "$1" -w '%{http_code}' \
       "$CONSUL_HTTP_ADDR/v1/$2") || give_up "no response to GET /v1/$2"
   case $status in
     200) ;;

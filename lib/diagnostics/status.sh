@@ -13,7 +13,7 @@ if self=$(api_rows agent/self . Config.Version DebugConfig.BindAddr $4 2>/dev/nu
 
   # Check the certificate that the server presents: the file may hold one that Consul has not loaded.
   address=$(printf '%s\n' "$self" | cut -f 2)
-  report certificate "$(curl -skv --max-time 5 -o /dev/null "https://$address:8501/v1/status/leader" 2>&1 |
+  report certificate "$(curl -skv --noproxy '*' -m 5 -o /dev/null "https://$address:8501/v1/status/leader" 2>&1 |
     sed -n 's/^\* *expire date: //p')"
 fi
 

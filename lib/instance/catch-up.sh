@@ -45,7 +45,7 @@ admit_servers() {
 is_majority_down() {
   balance=0
   for peer in $peers; do
-    curl -s -m 1 -t invalid=1 "telnet://$peer:8300" </dev/null && code=0 || code=$?
+    curl -s --noproxy '*' -m 1 -t invalid=1 "telnet://$peer:8300" </dev/null && code=0 || code=$?
     case $code in 7 | 28) balance=$((balance - 1)) ;; *) balance=$((balance + 1)) ;; esac
   done
   [ -n "$peers" ] && [ "$balance" -le 0 ]
@@ -54,7 +54,8 @@ is_majority_down() {
 # read_indexes consistent|stale: prints the index of each of indexed_paths on one line, or fails.
 read_indexes() {
   printf 'header = "X-Consul-Token: %s"\n' "$(cat "$CONSUL_HTTP_TOKEN_FILE")" |
-    curl -K - -s -m "$API_SECONDS" --fail-early -D - -o /dev/null "$CONSUL_HTTP_ADDR/v1/{$indexed_paths}?$1" |
+    curl -K - -s --noproxy '*' -m "$API_SECONDS" --fail-early -D - -o /dev/null \
+      "$CONSUL_HTTP_ADDR/v1/{$indexed_paths}?$1" |
     awk -v paths="$indexed_paths" '
       /^HTTP/ { is_valid = $2 == 200 || $2 == 404 }
       /^X-Consul-Index:/ && is_valid { printf "%.0f ", $2; count++ }
@@ -65,7 +66,7 @@ read_indexes() {
 # follower never reaches those of a busy leader.
 has_caught_up() {
   if [ -z "$leader_indexes" ]; then
-    curl -sf -m "$API_SECONDS" -o /dev/null "$CONSUL_HTTP_ADDR/v1/catalog/services?consistent" || return 1
+    curl -sf --noproxy '*' -m "$API_SECONDS" -o /dev/null "$CONSUL_HTTP_ADDR/v1/catalog/services?consistent" || return 1
     if api_request GET 'acl/token/self?consistent' | grep -q ' 403$'; then
       log "admitting agents without a check, because the leader rejects this server's management token"
       exit 0

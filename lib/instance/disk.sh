@@ -24,8 +24,8 @@ find_disk() {
 # get_metadata PATH: the token reaches curl through stdin to stay out of `ps`.
 get_metadata() {
   url=http://100.100.100.200/latest header=X-aliyun-ecs-metadata-token
-  token=$(curl -fsm 5 -X PUT -H "$header-ttl-seconds: 60" $url/api/token) &&
-    echo "$header: $token" | curl -fsm 5 -H @- "$url/meta-data/$1"
+  token=$(curl --noproxy '*' -fsm 5 -X PUT -H "$header-ttl-seconds: 60" $url/api/token) &&
+    echo "$header: $token" | curl --noproxy '*' -fsm 5 -H @- "$url/meta-data/$1"
 }
 
 # A serial is usually the disk ID without "d-", but ECS does not promise it. The metadata service knows both.

@@ -1,9 +1,9 @@
 #!/bin/sh
 # agent-ready.sh PEER_URL: the readiness probe of an agent. Fails if DNS queries should go to other agents instead.
 # PEER_URL is the HTTP API of any ready agent.
-query_leader() { curl -s -o /dev/null -w '%{http_code}' --max-time 2 "$1/v1/status/leader"; }
+query_leader() { curl -s --noproxy '*' -o /dev/null -w '%{http_code}' --max-time 2 "$1/v1/status/leader"; }
 
-if ! curl -s -o /dev/null --max-time 2 "$CONSUL_HTTP_ADDR/"; then
+if ! curl -s --noproxy '*' -o /dev/null --max-time 2 "$CONSUL_HTTP_ADDR/"; then
   echo "the agent does not respond"
   exit 1
 fi

@@ -16,7 +16,7 @@ log() { echo "consul-reload: $*"; }
 # put PATH [BODY]: the token goes through stdin to stay out of `ps`.
 put() {
   printf 'header = "X-Consul-Token: %s"\n' "$recovery_token" |
-    curl -K - -sf -o /dev/null --max-time 30 -X PUT -d "${2:-}" "$CONSUL_HTTP_ADDR/v1/agent/$1"
+    curl -K - -sf --noproxy '*' -o /dev/null --max-time 30 -X PUT -d "${2:-}" "$CONSUL_HTTP_ADDR/v1/agent/$1"
 }
 
 # write_state NAME: replaces a file in STATE_DIR with stdin.
@@ -57,7 +57,7 @@ has_missed_keys() {
 
 # An agent that is waiting for its certificate has no open port, and cannot reload.
 is_starting() {
-  curl -s -o /dev/null --max-time 5 "$CONSUL_HTTP_ADDR/"
+  curl -s --noproxy '*' -o /dev/null --max-time 5 "$CONSUL_HTTP_ADDR/"
   [ $? = 7 ]
 }
 

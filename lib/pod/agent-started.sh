@@ -15,7 +15,7 @@ deadline=$(($(date +%s) + 120))
 while :; do
   # The liveness probe restarts an agent that is hung (28 is a timeout) or has left gossip, but runs only after this one
   # succeeds.
-  status=$(curl -s -o /dev/null -w '%{http_code}' --max-time 5 "$CONSUL_HTTP_ADDR/")
+  status=$(curl -s --noproxy '*' -o /dev/null -w '%{http_code}' --max-time 5 "$CONSUL_HTTP_ADDR/")
   case $? in
     28) exit 0 ;;
     0) has_gossip_socket || exit 0 ;;
@@ -27,14 +27,14 @@ while :; do
   fi
 
   # Without a leader, the response is an empty string with status 200.
-  if ! curl -sf --max-time 5 "$CONSUL_HTTP_ADDR/v1/status/leader" | grep -q :; then
+  if ! curl -sf --noproxy '*' --max-time 5 "$CONSUL_HTTP_ADDR/v1/status/leader" | grep -q :; then
     echo "the agent is waiting for the Consul servers to be reachable and have a leader"
     exit 1
   fi
 
   # ACLs may hide the checks from the anonymous token. The agent's token goes through stdin to stay out of `ps`.
   checks=$(printf 'header = "X-Consul-Token: %s"\n' "$(json_rows . acl.tokens.agent <"$1")" |
-    curl -K - -sfG --max-time 5 --data-urlencode "filter=$not_run" "$CONSUL_HTTP_ADDR/v1/agent/checks")
+    curl -K - -sfG --noproxy '*' --max-time 5 --data-urlencode "filter=$not_run" "$CONSUL_HTTP_ADDR/v1/agent/checks")
   if [ "$checks" = '{}' ] || [ "$(date +%s)" -ge "$deadline" ]; then exit 0; fi
   sleep 1
 done

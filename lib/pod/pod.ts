@@ -39,7 +39,7 @@ export function buildPodCommand(node: Pick<ConsulNode, "command" | "files">): st
  * Consul responds with 200 and an empty string (docs/contributing/assumptions/consul.md).
  */
 export function buildLeaderProbe(url: string): string[] {
-  return ["/bin/sh", "-c", `curl -sf --max-time 4 ${url}/v1/status/leader | grep -q :`];
+  return ["/bin/sh", "-c", `curl -sf --noproxy '*' --max-time 4 ${url}/v1/status/leader | grep -q :`];
 }
 
 /** Name of the servers' StatefulSet and of their headless Service. */

@@ -2,7 +2,7 @@
 # ready.sh ADDRESS: the readiness probe of a server. Succeeds if the server is a Raft peer at its current address and
 # has a leader. After a pod restarts with a new address, its peers take up to a minute to recognize it.
 # @include scripts/json.sh
-get_status() { curl -sf --max-time 2 "$CONSUL_HTTP_ADDR/v1/status/$1"; }
+get_status() { curl -sf --noproxy '*' --max-time 2 "$CONSUL_HTTP_ADDR/v1/status/$1"; }
 
 peers=$(get_status peers) && leader=$(get_status leader) || exit 1
 

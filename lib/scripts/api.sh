@@ -9,8 +9,8 @@ umask 077
 # `ps`.
 api_request() {
   response=$(printf 'header = "X-Consul-Token: %s"\n' "$(cat "$CONSUL_HTTP_TOKEN_FILE")" |
-    curl -K - -sS --max-time "${API_SECONDS:-10}" ${CONSUL_CACERT:+--cacert "$CONSUL_CACERT"} -w ' %{http_code}' \
-      -X "$1" ${3:+--data-binary "@$3"} "$CONSUL_HTTP_ADDR/v1/$2") || return 1
+    curl -K - -sS --noproxy '*' --max-time "${API_SECONDS:-10}" ${CONSUL_CACERT:+--cacert "$CONSUL_CACERT"} \
+      -w ' %{http_code}' -X "$1" ${3:+--data-binary "@$3"} "$CONSUL_HTTP_ADDR/v1/$2") || return 1
   printf '%s' "$response" | tr '\n' '\t'
 }
 

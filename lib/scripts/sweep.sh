@@ -38,7 +38,7 @@ load_agent_token() {
 request() (
   token=$1 path=$2
   shift 2
-  printf 'header = "X-Consul-Token: %s"\n' "$token" | curl -K - -s --max-time 10 "$@" "$url/v1/$path"
+  printf 'header = "X-Consul-Token: %s"\n' "$token" | curl -K - -s --noproxy '*' --max-time 10 "$@" "$url/v1/$path"
 )
 
 # get PATH: prints the response, or fails.
@@ -57,7 +57,7 @@ are_servers_running() { curl --version | grep -qw telnet && is_majority_reachabl
 # Stops Consul after eight failures in a row, which takes one to four minutes. Servers that are down or unreachable do
 # not count.
 restart_if_cut_off() {
-  case $(curl -s --max-time 10 "$url/v1/status/leader") in
+  case $(curl -s --noproxy '*' --max-time 10 "$url/v1/status/leader") in
     *EOF* | *'broken pipe'* | *'connection reset'*)
       failures=$((failures + 1))
       reason='the servers close every connection; restarting the agent to get a new certificate'

@@ -21,7 +21,10 @@ log() { echo "consul-watchdog: $*"; }
 read_clock() { IFS=. read -r now _ </proc/uptime; }
 
 # request PATH: prints what arrives within 3 s. The token goes through stdin to stay out of `ps`.
-request() { printf 'header = "X-Consul-Token: %s"\n' "$token" | curl -K - -s --max-time 3 "$CONSUL_HTTP_ADDR/v1/$1"; }
+request() {
+  printf 'header = "X-Consul-Token: %s"\n' "$token" |
+    curl -K - -s --noproxy '*' --max-time 3 "$CONSUL_HTTP_ADDR/v1/$1"
+}
 
 # query PATH ROWS COLUMN...: accepts any status, because autopilot returns 429 with a valid body.
 query() {

@@ -27,7 +27,7 @@ format_request() {
 
 # Sends the requests on stdin over one connection, and writes a line with body and status for each to the file
 # `responses`.
-send_requests() { sed 1d | curl -s -K - >responses; }
+send_requests() { sed 1d | no_proxy='*' curl -s -K - >responses; }
 
 # response_rows COLUMN...: prints the elements of all successful responses, each of which is a JSON array.
 response_rows() { { echo '[' && sed -n 's/ 200$/,/p' responses && echo '[]]'; } | json_rows '*.*' "$@"; }

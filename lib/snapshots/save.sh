@@ -7,7 +7,7 @@ fail() { printf '%s\n' "$1" >&2 && exit 1; }
 # request_snapshot CURL_ARGUMENT...: calls /v1/snapshot. The token goes through stdin to stay out of `ps`.
 request_snapshot() {
   printf 'header = "X-Consul-Token: %s"\n' "$(cat "$CONSUL_HTTP_TOKEN_FILE")" |
-    curl -K - -sS "$@" "$CONSUL_HTTP_ADDR/v1/snapshot"
+    curl -K - -sS --noproxy '*' "$@" "$CONSUL_HTTP_ADDR/v1/snapshot"
 }
 
 # available_kib DIRECTORY: Raft may share this disk, so the same reserve as in snapshot.sh does not count.

@@ -19,7 +19,8 @@ retry_or_fail() {
 
 # During an election no server knows a leader for a few seconds. If that persists, no server takes a snapshot.
 is_leader() {
-  until leader=$(curl -sS --max-time 10 "$CONSUL_HTTP_ADDR/v1/status/leader") && [ "${leader#*:8300}" != "$leader" ]; do
+  until leader=$(curl -sS --noproxy '*' --max-time 10 "$CONSUL_HTTP_ADDR/v1/status/leader") &&
+    [ "${leader#*:8300}" != "$leader" ]; do
     retry_or_fail "no cluster leader"
   done
   attempts=0
@@ -40,7 +41,7 @@ list_snapshots() {
 
 # After all disks are lost, the servers form an empty cluster with a new ID, and a restore brings the old ID back. The
 # snapshots of one must not displace those of the other. A snapshot contains its cluster's ID.
-cluster_id=$(curl -sS --max-time 30 ${CONSUL_CACERT:+--cacert "$CONSUL_CACERT"} \
+cluster_id=$(curl -sS --noproxy '*' --max-time 30 ${CONSUL_CACERT:+--cacert "$CONSUL_CACERT"} \
   "$CONSUL_HTTP_ADDR/v1/connect/ca/roots?consistent" | grep -o '"TrustDomain": *"[0-9a-f-]*' | sed 's/.*"//')
 is_from_other_cluster() {
   gzip -t 2>/dev/null <"$directory/$1" && ! gzip -dc <"$directory/$1" | LC_ALL=C grep -qF "${cluster_id:-unknown ID}"

@@ -14,5 +14,5 @@ send_requests() {
       print "silent\nshow-error\npath-as-is\nmax-time = 30"
       if (ENVIRON["CONSUL_CACERT"] != "") print "cacert = \"" ENVIRON["CONSUL_CACERT"] "\""
     }
-    { print }' | curl --fail-early -K -
+    { print }' | no_proxy='*' curl --fail-early -K -
 }
