@@ -24,14 +24,14 @@ const { join } = require("path");
 
 /** The slow files that run before every merge, by what they prove. Listing a file here moves it to the `ci` tier. */
 const core = {
-  "the first deployment": ["e2e/first-deployment", "system/disk", "program/user-data-size"],
+  "the first deployment": ["e2e/first-deployment", "system/disk", "system/machine-programs", "program/user-data-size"],
   "the upgrade from the previous release": ["engine/upgrade"],
-  "a rolling change and its revert": ["engine/ecs-servers", "system/machine-changes"],
-  "a crash and a labelled rollout": ["e2e/two-stacks", "unit/lib/controller/runtime/controller"],
+  "a rolling change": ["engine/ecs-servers", "system/machine-changes"],
+  "discovery during faults and a rollout": ["e2e/two-stacks", "unit/lib/controller/runtime/controller"],
   "restore and recovery": ["local/snapshot-restore", "local/recover"],
   rotation: ["local/rotate"],
   "failed updates": ["engine/failures", "engine/data-loss"],
-  "the released surface": ["program/released", "program/library"],
+  "the released surface": ["program/released", "program/library", "engine/user-mocks"],
 };
 const coreFiles = Object.values(core).flat();
 
@@ -80,6 +80,8 @@ const table = {
   "system/quorum-lost": { tier: "release", needs: ["machines", "pulumi"] },
   "system/machine-rollback": { tier: "release", needs: ["machines"] },
   "system/machine-snapshots": { tier: "release", needs: ["machines"] },
+  "system/machine-programs": { tier: "release", needs: ["machines"] },
+  "system/expired-ca": { tier: "release", needs: ["machines", "pulumi"] },
   "system/package": { tier: "release", needs: ["node-24", "pulumi"] },
   "system/machine-agent": { tier: "release", needs: ["machines"] },
   "program/user-data-size": { tier: "release" },
@@ -222,6 +224,8 @@ const table = {
   "engine/upgrade": { tier: "release" },
   "engine/kubernetes-provider": { tier: "full", needs: ["kubernetes", "kubectl", "kubernetes-provider"] },
   "engine/setting-changes": { tier: "full" },
+  "engine/certificates": { tier: "full" },
+  "engine/user-mocks": { tier: "release", needs: ["pulumi-sdk"] },
   "engine/schedule": { tier: "full" },
   "engine/lost-server": { tier: "full" },
   "engine/peers": { tier: "full" },

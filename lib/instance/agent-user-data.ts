@@ -77,7 +77,7 @@ function buildAgentFiles(agent: AgentInstanceConfig): ConsulFile[] {
   const node = addSweepScript(baseNode, layout);
 
   const files = [
-    ...node.files.map(bypassProxy),
+    ...node.files,
     scriptFile("instance/install.sh"),
     scriptFile("instance/identity.sh"),
     scriptFile("instance/agent-ready.sh"),
@@ -94,13 +94,4 @@ function buildAgentFiles(agent: AgentInstanceConfig): ConsulFile[] {
   if (dns) files.push(resolvedConfigFile);
 
   return files;
-}
-
-/**
- * A VM can have a system-wide proxy, which must not receive the tokens that sweep.sh sends to the agent. The unit's
- * environment stays as it is, because the download and the owner's health checks may need the proxy.
- */
-function bypassProxy(file: ConsulFile): ConsulFile {
-  if (!file.path.endsWith("/sweep.sh")) return file;
-  return { ...file, content: `curl() { command curl --noproxy '*' "$@"; }\n${file.content}` };
 }

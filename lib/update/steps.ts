@@ -37,7 +37,7 @@ export const steps = {
   }),
   renewCertificates: defineStep({
     title: "Replace server certificates, without a restart",
-    when: "On ECS, they have less than a day left",
+    when: "On ECS, they have less than a day left, or their CA has expired",
     lock: "required",
     check: hasExpiringCertificates,
     apply: renewCertificates,

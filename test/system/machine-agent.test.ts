@@ -54,7 +54,7 @@ describe("client agent on a machine", function () {
     return stack;
   }
 
-  /** A server with so much configuration that its scripts are minified, as they are with alerts. */
+  /** A server with so much configuration that its user data needs the dense encoding. */
   async function renderDenseServer(index: number): Promise<RenderedServer> {
     const entries = Array.from({ length: 22 }, (_, i) => [`key${i}`, randomBytes(360).toString("base64")] as const);
     const settings = JSON.parse(getProdConfig()["consul:servers"] ?? "") as object;
@@ -90,7 +90,7 @@ describe("client agent on a machine", function () {
     defer(() => network.destroy());
     downloadSha256 = network.mirror.publish(version, consul);
 
-    // Only a first boot formats the disk and installs Consul, so one server does that with minified scripts.
+    // Only a first boot formats the disk and installs Consul, so one server does that from the dense encoding.
     const denseServer = await renderDenseServer(2);
     const stack = await render();
     servers = [];

@@ -31,6 +31,7 @@ describe("noticing and diagnosing faults on machines", function () {
       }),
     });
     await servers.boot(2048);
+    await servers.up();
   });
 
   describe("alerts", () => defineAlertTests(servers, receiver));

@@ -138,7 +138,7 @@ describe("the GitHub and GitLab pipelines", () => {
 
     match(gitlabJobs.test?.script?.at(-1) ?? "", /\.ci\/run --shard "\$CI_NODE_INDEX\/\$CI_NODE_TOTAL"$/);
     deepEqual(gitlabJobs.test?.rules, gitlabJobs.offline?.rules);
-    deepEqual(gitlabJobs.weekly?.rules?.slice(1), gitlabJobs.release?.rules);
+    deepEqual([gitlabJobs.weekly?.rules].flat().slice(1), gitlabJobs.release?.rules);
   });
 
   it("build the site for every pull request", () => {
