@@ -22,19 +22,19 @@ describe("the stack that init writes, with an application and alerts", () => {
     equal(formatGoldenFile(run), readGoldenFile(initStack));
   });
 
-  it("has the cache's configuration, the Spring variables and the alert script in its snapshot", () => {
+  it("has the cache's configuration, the Spring variables and the alert script's digest in its snapshot", () => {
     const snapshot = formatGoldenFile(run);
 
-    for (const text of ["load_module ", "SPRING_CLOUD_CONSUL_", "cannot confirm"]) {
+    for (const text of ["load_module ", "SPRING_CLOUD_CONSUL_", "alerts.py:"]) {
       ok(snapshot.includes(text), text);
     }
   });
 
-  it("stores the pod hook and the servers' alert script once, outside its snapshot", () => {
+  it("stores the pod hook and the servers' disk script once, outside its snapshot", () => {
     const files = new Map<string, string>();
     const stored = extractFiles(initStack, formatGoldenFile(run), files);
 
-    for (const text of ["agent_host=${CONFIG_SERVICE", "cannot confirm"]) {
+    for (const text of ["agent_host=${CONFIG_SERVICE", "refusing to format it"]) {
       const copies = [...files.values()].filter((content) => content.includes(text)).length;
       deepEqual({ copies, inSnapshot: stored.includes(text) }, { copies: 1, inSnapshot: false }, text);
     }
