@@ -47,6 +47,6 @@ export async function readClusterState(
 
   const hint = `Make \`pulumi stack export\` work in the program's environment: ${exportError}`;
   if (isRequired) throw new Error(`cannot read the state to check that this update keeps the data. ${hint}`);
-  if (warns) await pulumi.log.warn(`cannot read the state, so some checks were skipped. ${hint}`);
+  if (warns) void pulumi.log.warn(`cannot read the state, so some checks were skipped. ${hint}`);
   return undefined;
 }

@@ -35,7 +35,7 @@ export function createHook(name: string, { check, preview, apply, lock }: Hook):
       await check?.(args);
       await action?.(args);
     };
-    return runTask(run, () => lock?.releaseOnFailure(work) ?? work(), { isReported: true });
+    return runTask(run, () => lock?.releaseOnFailure(work) ?? work(), { isHook: true });
   };
   const opts = { onDryRun: true };
   if (run.isMocked) return createMockHook({ name, callback: run.isUnitTest ? () => undefined : callback, opts });
@@ -74,7 +74,7 @@ export function runAfter<T>(inputs: pulumi.Output<T>, work: (inputs: T) => Promi
     // With `--continue-on-error`, the inputs resolve even if their resource's hook has failed.
     if (run.failure) throw run.failure;
 
-    await runTask(run, () => work(resolved), { isReported: false });
+    await runTask(run, () => work(resolved), { isHook: false });
   });
 }
 
@@ -147,13 +147,13 @@ export async function releaseLockAfter(lock: UpdateLock, finished: pulumi.Output
 }
 
 /** If `work` throws, fails the update with the error's message and no stack trace. */
-async function runTask(run: Run, work: () => Promise<unknown>, options: { isReported: boolean }): Promise<void> {
+async function runTask(run: Run, work: () => Promise<unknown>, options: { isHook: boolean }): Promise<void> {
   try {
     await run.track(() => stopWithRun(work));
   } catch (cause) {
     const error = createRunError((cause as Error).message);
-    failUpdate(error, options);
+    const isPrinted = failUpdate(error, options);
     await keepErrorsOnScreen();
-    throw error;
+    throw isPrinted ? createRunError("stopping after an error") : error;
   }
 }

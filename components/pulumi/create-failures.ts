@@ -3,6 +3,7 @@ import { AsyncResource } from "async_hooks";
 import { formatCreateHint } from "../create-hints";
 import { keepErrorsOnScreen } from "./error-reporting";
 import { getRun } from "./run";
+import { logNow } from "./sdk";
 
 /**
  * Adds an error hook that prints a fix if a resource cannot be created because it is unavailable or already exists. A
@@ -23,7 +24,7 @@ export const explainCreateFailures: pulumi.ResourceTransformation = ({ type, pro
 
 const logHint: pulumi.ErrorHookFunction = async ({ type, name, newInputs, failedOperation, errors }) => {
   const hint = formatCreateHint(type, name, newInputs ?? {}, errors[0] ?? "");
-  if (failedOperation === "create" && hint !== undefined) await pulumi.log.error(hint);
+  if (failedOperation === "create" && hint !== undefined) await logNow("ERROR", hint);
   await keepErrorsOnScreen();
 
   // Do not retry the operation.

@@ -1,7 +1,8 @@
 import * as pulumi from "@pulumi/pulumi";
 import { getRun } from "./run";
+import { formatUrn, logNow } from "./sdk";
 
-// Workarounds for problems that make a failed update hang, or hide its errors. They use public APIs only.
+// Workarounds for problems that make a failed update hang, or hide its errors.
 // See docs/contributing/assumptions/pulumi.md, "Loading the program".
 
 /**
@@ -30,10 +31,8 @@ export function withRejectionHandlers<T extends object>(outputs: T): T {
 export async function keepErrorsOnScreen(summary?: string): Promise<void> {
   if (getRun().isMocked) return;
 
-  // A message needs only the URN of its resource.
-  const stack = { urn: pulumi.createUrn("result", "pulumi:pulumi:Stack") } as unknown as pulumi.Resource;
-  const isEphemeral = summary === undefined;
-  await pulumi.log.info(summary ?? "stopping after an error", stack, undefined, isEphemeral);
+  const urn = formatUrn("pulumi:pulumi:Stack", "result");
+  await logNow("INFO", summary ?? "stopping after an error", { urn, isEphemeral: summary === undefined });
 }
 
 /**

@@ -6,13 +6,10 @@
 import * as pulumi from "@pulumi/pulumi";
 import { AsyncResource } from "async_hooks";
 import { findRun, getRun } from "./run";
-import { abortEngine } from "./sdk";
+import { abortEngine, logNow } from "./sdk";
 
 /** The exit code that tells Pulumi's language host to add no error message of its own. */
 export const errorReportedExitCode = 32;
-
-/** The SDK sends messages in order, and never sends one about a resource that it could not register. */
-const logTimeoutMs = 5_000;
 
 /** An error that Pulumi prints as one line (docs/contributing/assumptions/pulumi.md, "Loading the program"). */
 export function createRunError(message: string): Error {
@@ -25,18 +22,19 @@ export function createRunError(message: string): Error {
 
 /**
  * Makes the operation end with an error, before the engine deletes anything. Only the first call has an effect.
- * @param isReported whether Pulumi prints the error anyway, as it does for a hook
+ * @param isHook whether a hook is about to throw the error, which the engine then prints
+ * @returns whether this call has printed the error for the hook
  */
-export function failUpdate(error: unknown, { isReported = false } = {}): void {
+export function failUpdate(error: unknown, { isHook = false } = {}): boolean {
   const run = getRun();
   // Under mocks, an error deletes nothing.
-  if (run.isMocked || run.failure !== undefined) return;
+  if (run.isMocked || run.failure !== undefined) return false;
 
-  // The SDK adds a prefix to an error's message for each resource that it reaches, so this keeps the original apart.
+  // The SDK adds a prefix to an error's message for each resource that it reaches, so this reads the message now.
   const cause = error instanceof Error ? error : createRunError(String(error));
-  const message = pulumi.RunError.isInstance(error) ? cause.message : cause.stack;
+  const message = pulumi.RunError.isInstance(error) ? cause.message : (cause.stack ?? cause.message);
   const consequence = createRunError("stopping after an error");
-  run.failure = isReported ? consequence : cause;
+  run.failure = isHook ? consequence : cause;
 
   // Until this is called, the SDK cannot report an inline program as finished.
   const release = pulumi.runtime.rpcKeepAlive();
@@ -44,14 +42,18 @@ export function failUpdate(error: unknown, { isReported = false } = {}): void {
 
   // Aborting the engine would be safe here too, but noisy.
   if (run.ownsProcess) {
-    exitWithError(isReported ? undefined : cause);
-    return;
+    // The launcher's own listener would report the program as finished.
+    process.prependOnceListener("beforeExit", () => process.exit(errorReportedExitCode));
+    if (!isHook) reportThroughLauncher(cause, message);
+    return false;
   }
 
   confineRejections();
-  const timeout = new Promise((resolve) => setTimeout(resolve, logTimeoutMs).unref());
-  const logged = isReported ? undefined : Promise.race([pulumi.log.error(message ?? cause.message), timeout]);
-  void Promise.all([ended, logged]).then(abortEngine).then(release);
+  // The abort can overtake a hook's response, so even its error is sent first.
+  void Promise.all([ended, logNow("ERROR", message)])
+    .then(abortEngine)
+    .then(release);
+  return isHook;
 }
 
 /** Fails the update if `create` throws, even if the user's program catches the error. */
@@ -68,8 +70,7 @@ const unhandledCallbacks = new WeakMap<Error, () => void>();
 
 /** For an error that is about to reject an output, which the user's program may pass to `pulumi.recover`. */
 export function failUpdateIfUnhandled(error: Error): void {
-  // The launcher needs no help with an unhandled rejection.
-  if (getRun().isMocked || getRun().ownsProcess) return;
+  if (getRun().isMocked) return;
 
   confineRejections();
   const fail = AsyncResource.bind(() => failUpdate(error));
@@ -93,7 +94,8 @@ function confineRejections(): void {
     filteredEmit = (event, ...args) => {
       if (event === "unhandledRejection") {
         unhandledCallbacks.get(args[0] as Error)?.();
-        if (findRun()?.failure) return true;
+        const run = findRun();
+        if (run?.failure && !run.ownsProcess) return true;
       }
       return emit.call(process, event, ...args);
     };
@@ -104,9 +106,11 @@ function confineRejections(): void {
   Object.defineProperty(process, "emit", { configurable: true, get: () => filteredEmit, set: wrap });
 }
 
-function exitWithError(unreported: Error | undefined): void {
-  // The launcher prints each error object once, however often it is thrown.
-  if (unreported) void Promise.reject(unreported);
-  // The launcher's own listener would report the program as finished.
-  process.prependOnceListener("beforeExit", () => process.exit(errorReportedExitCode));
+/** The launcher prints each error object once, however often it is thrown. But its message waits in the SDK's queue. */
+function reportThroughLauncher(error: Error, message: string): void {
+  void Promise.reject(error);
+
+  const print = (): void => console.error(`error: ${message}`);
+  process.once("exit", print);
+  setImmediate(() => void pulumi.log.debug("the error was sent").then(() => process.off("exit", print)));
 }

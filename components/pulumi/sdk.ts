@@ -2,6 +2,7 @@
 // See docs/contributing/assumptions/pulumi.md. The outputs package includes this file.
 
 import * as pulumi from "@pulumi/pulumi";
+import { LogRequest, LogSeverity } from "@pulumi/pulumi/proto/engine_pb";
 import type { InvokeResponse } from "@pulumi/pulumi/proto/provider_pb";
 import * as requests from "@pulumi/pulumi/proto/resource_pb";
 import { promisify } from "util";
@@ -16,10 +17,13 @@ interface Monitor {
   close(): void;
 }
 
-/** The client of the resource monitor. Each run of a program has its own. */
-export function getMonitor(): Monitor | undefined {
-  return (pulumi.runtime as unknown as { getMonitor(): Monitor | undefined }).getMonitor();
-}
+/** Each run of a program has its own clients. */
+const runtime = pulumi.runtime as unknown as {
+  getMonitor: () => Monitor | undefined;
+  getEngine: () => { log(request: LogRequest, respond: () => void): void } | undefined;
+};
+
+export const getMonitor = (): Monitor | undefined => runtime.getMonitor();
 
 /** Undefined unless a Pulumi CLI runs this program. */
 export function getMonitorAddress(): string | undefined {
@@ -41,6 +45,26 @@ export async function invokeEngine(token: string, args: object): Promise<Record<
 }
 
 /**
+ * Resolves when the engine has the message, or has stopped. Never wait for `pulumi.log`: its queue holds the messages of
+ * every run in the process, and stands still at one about a resource that is not registered yet.
+ */
+export function logNow(
+  severity: "INFO" | "ERROR",
+  message: string,
+  { urn = "", isEphemeral = false } = {},
+): Promise<void> {
+  const request = new LogRequest().setSeverity(LogSeverity[severity]).setMessage(message);
+  const engine = runtime.getEngine();
+  return new Promise((resolve) =>
+    engine ? engine.log(request.setUrn(urn).setEphemeral(isEphemeral), () => resolve()) : resolve(),
+  );
+}
+
+export function formatUrn(type: string, name: string): string {
+  return `urn:pulumi:${pulumi.getStack()}::${pulumi.getProject()}::${type}::${name}`;
+}
+
+/**
  * Ends the operation with an error, for a program that cannot do so by exiting. The engine has no request for that, but
  * it stops if it gets the outputs of an unknown resource, whatever the operation and its flags, and stores nothing.
  */
@@ -48,7 +72,7 @@ export async function abortEngine(): Promise<void> {
   const monitor = getMonitor();
   if (monitor === undefined) return;
 
-  const urn = `urn:pulumi:${pulumi.getStack()}::${pulumi.getProject()}::consul:index:Update::stopped-after-an-error`;
+  const urn = formatUrn("consul:index:Update", "stopped-after-an-error");
   monitor.registerResourceOutputs(new requests.RegisterResourceOutputsRequest().setUrn(urn), () => undefined);
   // That request gets no response. The response to a later one shows that it has been sent.
   await new Promise((resolve) => monitor.supportsFeature(new requests.SupportsFeatureRequest(), resolve));

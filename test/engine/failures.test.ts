@@ -124,6 +124,16 @@ describe("a failed update", function () {
   const inline = { host: "inline", sdk: "newest", options: "no options" } as const;
   const readLock = () => readLockStore(getLockFile(instances.project.regionFile));
 
+  for (const [name, failure] of Object.entries(failures).filter(([, { isRoute }]) => isRoute)) {
+    for (const combination of [inline, { ...inline, host: "cli", sdk: "oldest" } as const]) {
+      const define = combination === inline && failure.behavior === "reads a missing output" ? it : itInFullRun;
+
+      define(`reports ${name} although the SDK's messages are held up: ${combination.host}`, () =>
+        assertDeletesNothing(failure, combination, { blocksMessages: true }),
+      );
+    }
+  }
+
   for (const [name, ending] of Object.entries(endings)) {
     for (const sdk of sdks) {
       const define = ending.isRoute && sdk === "newest" ? it : itInFullRun;

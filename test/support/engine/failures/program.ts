@@ -12,6 +12,10 @@ if (readScenario().host !== "plugin") (require("./faults") as typeof import("./f
 /** The inline program of docs/operations/library.md, with resources of the user's own. */
 export function runProgram(scenario = readScenario()): Partial<Cluster> {
   const { isFirst, behavior } = scenario;
+  if (scenario.blocksMessages) {
+    const waiting = new pulumi.Stash("waiting", { input: new Promise(() => undefined) });
+    void pulumi.log.info("a message waits for its resource", waiting);
+  }
   if (isFirst) new pulumi.Stash("obsolete", { input: "" });
   new pulumi.Stash("application", { input: readApplicationInput(scenario) });
   if (behavior === "has a failing resource") void failDuringRollout();

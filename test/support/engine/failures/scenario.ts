@@ -38,6 +38,8 @@ export interface Scenario {
   readonly behavior?: Behavior | undefined;
   /** Declares a resource that later updates no longer do, so that any of them deletes it if it gets that far. */
   readonly isFirst?: boolean;
+  /** Whether the program first logs a message that holds up all later ones, as a busy machine does for a while. */
+  readonly blocksMessages?: boolean;
   /** Whether the same process updates another stack meanwhile. */
   readonly hasOtherStack?: boolean;
   /** What the process is logged in to. The stack's backend is then only in the workspace's `envVars`. */
