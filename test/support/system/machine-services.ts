@@ -1,4 +1,4 @@
-/** Fakes of the services that an ECS instance reaches: the metadata service and a Consul download mirror. */
+/** Fakes of the services that an ECS instance reaches: the metadata service, a Consul download mirror and a webhook. */
 import { spawn } from "child_process";
 import { createHash, randomUUID } from "crypto";
 import { zipSync } from "fflate";
@@ -6,6 +6,9 @@ import { readdirSync, readFileSync } from "fs";
 import { createServer, IncomingMessage, Server, ServerResponse } from "http";
 import { Server as NetServer } from "net";
 import { join } from "path";
+import { FakeStorage } from "../fakes/storage";
+import { WebhookReceiver } from "../fakes/webhook-receiver";
+import { Defer } from "../runner/cleanup";
 
 /** The addresses that Alibaba Cloud uses. The fakes bind them only inside the machines' network namespace. */
 export const metadataAddress = "100.100.100.200";
@@ -25,6 +28,8 @@ export interface Metadata {
   userData: string | undefined;
   /** "required" rejects requests without a token with 403, as ECS does. */
   httpTokens: "required" | "optional";
+  /** The instance's RAM role. */
+  roleName?: string | undefined;
 }
 
 /** A request from a machine to the metadata service or the mirror. */
@@ -92,9 +97,13 @@ const stop = (server: Server): Promise<void> =>
     server.closeAllConnections();
   });
 
-/** Builds the part of /latest/meta-data/ that cloud-init's AliYun data source reads. */
+/** Builds the part of /latest/meta-data/ that cloud-init's AliYun data source and oss-put.sh read. */
 function buildMetadataTree(machine: Metadata): Record<string, unknown> {
+  const { roleName } = machine;
+  const credentials = JSON.stringify({ ...FakeStorage.credentials, Code: "Success" }, null, 2);
+
   return {
+    ...(roleName === undefined ? {} : { ram: { "security-credentials": { [roleName]: credentials } } }),
     "dns-conf": { nameservers: "100.100.2.136\n100.100.2.138" },
     hostname: machine.hostname,
     instance: { "instance-name": machine.hostname, "instance-type": "ecs.g7.large" },
@@ -105,7 +114,7 @@ function buildMetadataTree(machine: Metadata): Record<string, unknown> {
     },
     "network-type": "vpc",
     "private-ipv4": machine.address,
-    "region-id": "cn-hangzhou",
+    "region-id": "ap-southeast-5",
     "vswitch-cidr-block": machine.cidr,
   };
 }
@@ -162,6 +171,14 @@ export async function startMetadataService(
 
 function isTree(value: unknown): value is Record<string, unknown> {
   return typeof value === "object" && value !== null;
+}
+
+/** @param pid of a process in the machines' network */
+export async function startWebhookReceiver(pid: number, defer: Defer): Promise<WebhookReceiver> {
+  const receiver = new WebhookReceiver();
+  await receiver.listen(await listenIn(`/proc/${pid}/ns/net`, mirrorAddress, 8080));
+  defer(() => receiver.close());
+  return receiver;
 }
 
 /** "checksum" corrupts every zip in transit; "unreachable" closes the listener. */

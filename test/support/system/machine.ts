@@ -27,10 +27,11 @@
  */
 import { ChildProcess, execFile, spawn } from "child_process";
 import { randomBytes } from "crypto";
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "fs";
+import { existsSync, lstatSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "fs";
 import { appendFile, mkdir, writeFile } from "fs/promises";
 import { tmpdir } from "os";
 import { basename, dirname, join } from "path";
+import { setTimeout as sleep } from "timers/promises";
 import { logToStderr } from "../../../cli/tools/progress";
 import { Pending, poll, PollOptions } from "../../../lib/util/poll";
 import { cidrContains, getAddressRange } from "../../../lib/util/ip";
@@ -71,6 +72,14 @@ export interface Disk {
   grow(size: number): Promise<void>;
 }
 
+export interface DiskOptions {
+  readonly serial: string;
+  /** In MiB. */
+  readonly size: number;
+  /** What the new disk reads as. Defaults to noise, which releases up to 0.6.1 reject. */
+  readonly content?: "noise" | "zeros" | undefined;
+}
+
 export interface MachineOptions {
   /** The host name. Also used in error messages. */
   readonly name: string;
@@ -79,7 +88,7 @@ export interface MachineOptions {
   /** Defaults to an ID derived from the name. */
   readonly instanceId?: string;
   readonly userData?: string;
-  /** Attached before the first boot. ECS attaches disks later; use `attach` to simulate that. */
+  /** Arrives during the first boot, as with `attach`. */
   readonly disk?: Disk;
   /** Defaults to "required", which cloud-init 22.4.2 (bookworm) does not support. */
   readonly httpTokens?: "required" | "optional";
@@ -87,13 +96,29 @@ export interface MachineOptions {
   readonly release?: DebianRelease;
 }
 
-export interface Machine {
+export interface Shell {
+  /**
+   * Runs a bash command as root, with `input` on stdin (default: empty). After `timeout` seconds (default 60) the
+   * command is killed and the exit code is 124.
+   */
+  exec(command: string, options?: ExecOptions): Promise<ExecResult>;
+  /** Like `exec`, but returns stdout. @throws with stdout and stderr, if the command fails */
+  run(command: string, options?: ExecOptions): Promise<string>;
+  /** Retries a command until it succeeds, and returns its stdout. @throws after `timeout` seconds (default 60) */
+  waitUntil(command: string, timeout?: number): Promise<string>;
+  /** A unit's log messages from the current boot. */
+  journal(unit: string): Promise<string>;
+}
+
+export interface Machine extends Shell {
   readonly name: string;
   readonly address: string;
   /** The machine's requests to the metadata service, across all boots. */
   metadataRequests(): readonly ServedRequest[];
   /** Sets what the metadata service serves. It runs at the next boot. */
   setUserData(text: string | undefined): void;
+  /** Sets the RAM role whose credentials the metadata service serves. */
+  setRole(name: string | undefined): void;
   /** Like ModifyInstanceMetadataOptions: takes effect immediately. */
   setMetadataTokens(tokens: "required" | "optional"): void;
   /**
@@ -114,20 +139,12 @@ export interface Machine {
   setConnected(connected: boolean): Promise<void>;
   /** Like ReplaceSystemDisk: keeps the instance ID, address and data disks. The machine must be stopped. */
   replaceSystemDisk(release?: DebianRelease): Promise<void>;
-  /** Like AttachDisk and DetachDisk. The machine may be running or stopped. */
+  /**
+   * Like AttachDisk and DetachDisk. The machine may be running or stopped. ECS boots a new instance before a disk can be
+   * attached, so if the system disk has never booted, the disk arrives only once the boot is waiting for it.
+   */
   attach(disk: Disk): Promise<void>;
   detach(disk: Disk): Promise<void>;
-  /**
-   * Runs a bash command as root, with `input` on stdin (default: empty). After `timeout` seconds (default 60) the
-   * command is killed and the exit code is 124.
-   */
-  exec(command: string, options?: ExecOptions): Promise<ExecResult>;
-  /** Like `exec`, but returns stdout. @throws with stdout and stderr, if the command fails */
-  run(command: string, options?: ExecOptions): Promise<string>;
-  /** Retries a command until it succeeds, and returns its stdout. @throws after `timeout` seconds (default 60) */
-  waitUntil(command: string, timeout?: number): Promise<string>;
-  /** A unit's log messages from the current boot. */
-  journal(unit: string): Promise<string>;
   /** The console output of PID 1, across all boots. */
   console(): string;
 }
@@ -139,8 +156,8 @@ export interface Network {
   /** For adding hosts other than machines to the network. */
   readonly sandbox: SandboxContext;
   createMachine(options: MachineOptions): Promise<Machine>;
-  /** Creates a disk that reads as noise; `size` is in MiB. Two disks may share a serial, but not within one machine. */
-  createDisk(options: { serial: string; size: number }): Promise<Disk>;
+  /** Two disks may share a serial, but not within one machine. */
+  createDisk(options: DiskOptions): Promise<Disk>;
   /** Stops every machine and removes all resources. Idempotent. */
   destroy(): Promise<void>;
 }
@@ -221,6 +238,9 @@ case " $* " in *" --container "* | *" -c "*) exit 1 ;; *" -q "* | *" --quiet "*)
 const generatorScript = `#!/bin/sh
 SYSTEMD_VIRTUALIZATION=vm:kvm exec /lib/systemd/system-generators/cloud-init-generator "$@"
 `;
+
+/** How long a new instance waits for its data disk. */
+const attachDelayMs = 2000;
 
 const capabilities = "CAP_NET_ADMIN,CAP_IPC_LOCK,CAP_BPF,CAP_PERFMON,CAP_SYSLOG";
 
@@ -443,6 +463,11 @@ export interface SandboxContext {
   readonly progress: Progress;
 }
 
+/** Appends text to a file of every system disk that is created from now on. */
+export function appendToImage({ imageAdditions }: SandboxContext, path: string, text: string): void {
+  imageAdditions.set(path, (imageAdditions.get(path) ?? "") + text);
+}
+
 /** Lists a network's resources that still exist on the host: processes, mounts, devices, cgroups and files. */
 export function findOrphanedResources(id: string): string[] {
   const found: string[] = [];
@@ -469,10 +494,11 @@ export function findOrphanedResources(id: string): string[] {
   return found;
 }
 
-async function createDisk(sandbox: SandboxContext, { serial, size }: { serial: string; size: number }): Promise<Disk> {
+async function createDisk(sandbox: SandboxContext, { serial, size, content }: DiskOptions): Promise<Disk> {
   // The file name includes the ID, because the host sees only the path relative to the sandbox's tmpfs.
   const file = `${sandbox.directory}/disks/${sandbox.id}-${randomBytes(4).toString("hex")}`;
-  const path = await sandbox.runInSandbox(`${printNoise(serial, size)} >"$1"; losetup --find --show "$1"`, file);
+  const create = content === "zeros" ? `truncate -s ${size}M "$1"` : `${printNoise(serial, size)} >"$1"`;
+  const path = await sandbox.runInSandbox(`${create}; losetup --find --show "$1"`, file);
   return {
     serial,
     device: basename(path),
@@ -480,6 +506,33 @@ async function createDisk(sandbox: SandboxContext, { serial, size }: { serial: s
     grow: async (newSize) =>
       void (await sandbox.runInSandbox(`truncate -s ${newSize}M "$1"; losetup -c "$2"`, file, path)),
   };
+}
+
+export function createShell(name: string, exec: Shell["exec"]): Shell {
+  const shell: Shell = {
+    exec,
+    async run(command, options) {
+      const { code, stdout, stderr } = await exec(command, options);
+      if (code !== 0) throw new Error(`"${command}" on ${name} failed (${code}): ${stderr.trim()} ${stdout.trim()}`);
+      return stdout;
+    },
+    async waitUntil(command, timeout = 60) {
+      let last: ExecResult | undefined;
+      const probe = async (): Promise<string | undefined> => {
+        last = await exec(command, { timeout });
+        return last.code === 0 ? last.stdout : undefined;
+      };
+
+      const startedAt = performance.now();
+      const done = await waitForValue(timeout, probe, () => getPauseAfterSlowCheck(startedAt));
+      if (done !== undefined) return done;
+      throw new Error(
+        `"${command}" on ${name} failed for ${timeout} s: ${last?.stderr.trim() ?? ""} ${last?.stdout.trim() ?? ""}`,
+      );
+    },
+    journal: (unit) => shell.run(`journalctl --boot --unit='${unit}' --no-pager --output=cat`),
+  };
+  return shell;
 }
 
 async function createMachine(
@@ -493,6 +546,9 @@ async function createMachine(
   const home = `${sandbox.directory}/machines/${name}`;
   const bridgePort = `to-${address.split(".").slice(2).join("-")}`;
   const disks = new Map<string, Disk>();
+  /** The disks that wait for the first boot. Undefined once the system disk has booted. */
+  let lateDisks: Map<string, Disk> | undefined;
+  let lateAttachment = Promise.resolve();
   let nspawn: ChildProcess | undefined;
   let initPid: number | undefined;
   let output = "";
@@ -514,6 +570,7 @@ async function createMachine(
       await mkdir(dirname(file), { recursive: true });
       await appendFile(file, text);
     }
+    lateDisks ??= new Map();
   };
 
   const writeDisks = async (): Promise<void> => {
@@ -537,23 +594,68 @@ async function createMachine(
     return isGuestInit(initPid) ? initPid : undefined;
   };
 
+  /** Does not follow a link, which would resolve on the host. */
+  const guestHas = (path: string): boolean => {
+    try {
+      lstatSync(`/proc/${findInitPid() ?? 0}/root${path}`);
+      return true;
+    } catch {
+      return false;
+    }
+  };
+
+  /** The file is in /run, so it cannot be from an earlier boot. */
+  const isCloudInitDone = (): boolean => guestHas("/run/cloud-init/result.json");
+
+  const attachLate = async (late: readonly Disk[]): Promise<void> => {
+    const isStopped = (): boolean => findInitPid() === undefined;
+    const isWaiting = (): boolean => guestHas("/run/systemd/units/invocation:consul-disk.service");
+    await waitForValue(Infinity, () => (isStopped() || isWaiting() || isCloudInitDone() ? true : undefined));
+    await sleep(attachDelayMs);
+
+    for (const disk of late) disks.set(disk.serial, disk);
+    await writeDisks();
+  };
+
   const waitForExit = async (seconds: number): Promise<boolean> => {
     const child = nspawn;
     return !child || (await waitForValue(seconds, () => (hasExited(child) ? true : undefined))) === true;
   };
 
+  const exec: Shell["exec"] = async (command, { timeout = 60, input } = {}) => {
+    const init = findInitPid();
+    if (!init) throw new Error(`${name} is stopped: cannot run "${command}"`);
+    const environment = [
+      "HOME=/root",
+      "LANG=C.UTF-8",
+      "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
+      ...guestGoEnv,
+    ];
+    const limited = ["timeout", "-k", "5", String(timeout), "bash", "-c", command];
+    return execute(
+      "nsenter",
+      ["-t", String(init), "-a", "-r", "-w", "--", "env", "-i", ...environment, ...limited],
+      input,
+    );
+  };
+
   const machine: Machine = {
+    ...createShell(name, exec),
     name,
     address,
     metadataRequests: () => requests.filter((request) => request.address === address),
     setUserData: (text) => {
       metadata.userData = text;
     },
+    setRole: (roleName) => {
+      metadata.roleName = roleName;
+    },
     setMetadataTokens: (tokens) => {
       metadata.httpTokens = tokens;
     },
     async boot({ wait = true } = {}) {
       if (nspawn && !hasExited(nspawn)) throw new Error(`${name} is already running`);
+      await lateAttachment;
 
       const script = `echo 0 >"/sys/fs/cgroup/$1/cgroup.procs"; shift; exec nsenter "--net=/run/netns/$1" systemd-nspawn \\
         --quiet --register=no --keep-unit --settings=no --directory="$2/root" --machine="$1" --hostname=localhost \\
@@ -578,15 +680,20 @@ async function createMachine(
         return init && readFileSync(`/proc/${init}/comm`, "utf8") === "systemd\n" ? true : undefined;
       });
       if (!systemd) throw new Error(`${name} did not boot; console output: ${output.slice(-2000)}`);
+
+      const late = [...(lateDisks?.values() ?? [])];
+      lateDisks = undefined;
+      // This fails if the machine stops at that moment. It then has the disks at its next boot.
+      if (late.length > 0) lateAttachment = attachLate(late).catch((error) => void (output += `${String(error)}\n`));
+
       if (wait) await machine.waitForCloudInit();
     },
     async waitForCloudInit() {
-      // The file is in /run, so it cannot be from an earlier boot.
       const done = await waitForValue(180, () => {
         if (!nspawn || hasExited(nspawn)) return false;
-        return existsSync(`/proc/${findInitPid() ?? 0}/root/run/cloud-init/result.json`) ? true : undefined;
+        return isCloudInitDone() ? true : undefined;
       });
-      if (done) return;
+      if (done) return lateAttachment;
 
       const diagnostics = [
         "cloud-init status --long",
@@ -621,49 +728,15 @@ async function createMachine(
       await createSystemDisk(release);
     },
     async attach(disk) {
-      disks.set(disk.serial, disk);
+      (lateDisks ?? disks).set(disk.serial, disk);
       await writeDisks();
     },
     async detach(disk) {
+      await lateAttachment;
+      lateDisks?.delete(disk.serial);
       disks.delete(disk.serial);
       await writeDisks();
     },
-    async exec(command, { timeout = 60, input } = {}) {
-      const init = findInitPid();
-      if (!init) throw new Error(`${name} is stopped: cannot run "${command}"`);
-      const environment = [
-        "HOME=/root",
-        "LANG=C.UTF-8",
-        "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
-        ...guestGoEnv,
-      ];
-      const limited = ["timeout", "-k", "5", String(timeout), "bash", "-c", command];
-      return execute(
-        "nsenter",
-        ["-t", String(init), "-a", "-r", "-w", "--", "env", "-i", ...environment, ...limited],
-        input,
-      );
-    },
-    async run(command, options) {
-      const { code, stdout, stderr } = await machine.exec(command, options);
-      if (code !== 0) throw new Error(`"${command}" on ${name} failed (${code}): ${stderr.trim()} ${stdout.trim()}`);
-      return stdout;
-    },
-    async waitUntil(command, timeout = 60) {
-      let last: ExecResult | undefined;
-      const probe = async (): Promise<string | undefined> => {
-        last = await machine.exec(command, { timeout });
-        return last.code === 0 ? last.stdout : undefined;
-      };
-
-      const startedAt = performance.now();
-      const done = await waitForValue(timeout, probe, () => getPauseAfterSlowCheck(startedAt));
-      if (done !== undefined) return done;
-      throw new Error(
-        `"${command}" on ${name} failed for ${timeout} s: ${last?.stderr.trim() ?? ""} ${last?.stdout.trim() ?? ""}`,
-      );
-    },
-    journal: (unit) => machine.run(`journalctl --boot --unit='${unit}' --no-pager --output=cat`),
     console: () => output,
   };
 
@@ -686,7 +759,7 @@ async function createMachine(
     metadata.mac,
   );
   await writeFile(`${sandbox.root}${sandbox.directory}/dhcp/${name}`, `${metadata.mac},${address},infinite\n`);
-  if (options.disk) disks.set(options.disk.serial, options.disk);
   await writeDisks();
+  if (options.disk) await machine.attach(options.disk);
   return machine;
 }

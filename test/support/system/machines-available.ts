@@ -32,9 +32,10 @@ END
 /** Exercises the kernel features that the tests need, through the same code. @throws if a feature is unavailable */
 async function bootProbeMachine(network: Network): Promise<void> {
   const disk = await network.createDisk({ serial: "probe", size: 1 });
-  const machine = await network.createMachine({ name: "probe", address: "10.16.190.5", disk });
+  const machine = await network.createMachine({ name: "probe", address: "10.16.190.5" });
   await machine.boot({ wait: false });
   await machine.waitUntil("systemctl show --property=Version");
+  await machine.attach(disk);
 
   // systemd enforces device and address restrictions with BPF. Without BPF it starts the units unrestricted.
   const { code, stderr } = await machine.exec(renderDevicePolicyCheck(disk.device));
