@@ -2,6 +2,7 @@ import type { V1Job } from "@kubernetes/client-node";
 import assert from "assert/strict";
 import { readFileSync } from "fs";
 import { dirname, join } from "path";
+import { gunzipSync } from "zlib";
 import { parse } from "yaml";
 import type { DueResult } from "../../cli/commands/due/report";
 import { programDir } from "../../cli/project/paths";
@@ -10,10 +11,14 @@ import { vpcId } from "../support/alicloud/account";
 import { AckIdentities, createAckIdentities } from "../support/alicloud/ack-identities";
 import { useCleanups } from "../support/runner/cleanup";
 import { FakeForge, startFakeForge } from "../support/fakes/forge";
+import { FakeBucket } from "../support/fakes/bucket";
+import { WebhookReceiver } from "../support/fakes/webhook-receiver";
 import { eventually } from "../support/harness/health";
 import { testedVersion } from "../support/runner/consul-binary";
 import { extractCommands, extractSection } from "../support/docs/documents";
 import { RunningCommand, startCommand } from "../support/docs/shell";
+import { region } from "../support/e2e/account";
+import { formatSetWebhook, startSnapshotBucket } from "../support/e2e/backups-and-alerts";
 import { Cluster, getNodeName, startCluster, waitForNode } from "../support/e2e/cluster";
 import { IsolatedVpc, isolateVpc, mirrorBucketName } from "../support/e2e/isolated-vpc";
 import { requireCluster } from "../support/e2e/prerequisites";
@@ -30,6 +35,8 @@ import {
 } from "../support/e2e/verify";
 import { appNamespace, createAppNamespace } from "../support/e2e/workload";
 import { isFullRun, itInFullRun } from "../support/runner/scope";
+import { addImageProxy } from "../support/system/image-proxy";
+import { mirrorAddress, startWebhookReceiver } from "../support/system/machine-services";
 
 const stack = "prod";
 const [node1, node2, node3] = [getNodeName(1), getNodeName(2), getNodeName(3)];
@@ -70,6 +77,9 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
   let team: AckIdentities;
   let vpc: IsolatedVpc;
   let forge: FakeForge;
+  let receiver: WebhookReceiver;
+  let snapshots: FakeBucket;
+  let proxiedRequests: string[];
   const defer = useCleanups();
 
   /** Runs a command that must succeed. @returns its output */
@@ -127,6 +137,11 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
     return eventually(args, () => server.run(`CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token consul ${args}`));
   }
 
+  const recordSnapshot = (time: string): Promise<string> =>
+    runConsul(
+      `kv put consul-snapshot/metrics "consul_snapshot_last_success_timestamp_seconds $(date -d '${time}' +%s)"`,
+    );
+
   const kubectl = (...args: string[]): Promise<string> => cluster.kubectl.run(["-n", consulNamespace, ...args]);
   const waitForResources = (expected: readonly string[], seconds?: number): Promise<void> => {
     const attempt = async () => assert.deepEqual(await listVerifyResources(cluster, stacks), expected);
@@ -155,6 +170,9 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
     defer(() => stacks.remove());
     vpc = await isolateVpc(cluster, stacks);
     defer(() => vpc.stop());
+    receiver = await startWebhookReceiver(cluster.network.sandbox.pid, defer);
+    const mirrorHost = `${mirrorBucketName}.oss-${region}-internal.aliyuncs.com`;
+    proxiedRequests = await addImageProxy(cluster.network, [mirrorHost, mirrorAddress], defer);
     forge = await startFakeForge();
     defer(() => forge.stop());
     team = createAckIdentities(stacks.alicloud, dirname(stacks.workDir));
@@ -165,11 +183,15 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
     if (this.currentTest?.isFailed()) console.error(await cluster.describe());
   });
 
-  it("installs the package, and creates a stack", async () => {
+  it("installs the package, and creates a stack with a bucket and alerts", async () => {
     for (const command of extractCommands(extractSection(tutorial, "## Install the package")).slice(0, 2)) {
       await run(command);
     }
-    assert.match(await followStep("1. Create the stack"), /mirror --stack prod .*\n.* doctor prod --pull-images\n/);
+    const printed = await followStep("1. Create the stack");
+    assert.match(printed, /mirror --stack prod .*\n.* doctor prod --pull-images\n/);
+
+    await run(formatSetWebhook(printed, receiver));
+    snapshots = await startSnapshotBucket(cluster.network, stacks, stack, defer);
   });
 
   itInFullRun("names each image that the nodes cannot pull from Docker Hub", async () => {
@@ -209,13 +231,35 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
 
     await run("git init --quiet");
     await commit();
-    await followStep("3. Deploy");
+    assert.doesNotMatch(await followStep("3. Deploy"), /backups do not work/);
     // On a starved host, a hop can fail for longer than the default timeout.
     const printed = await eventually("the deployment is not verified", () => followStep("4. Verify"), 600);
 
     assert.match(printed, /^ok +controller /m);
+    assert.match(printed, /^ok +alerts /m);
     await waitForResources([]);
     await waitForDoctorCleanup();
+  });
+
+  it("has uploaded a snapshot", () => {
+    const [snapshot] = snapshots.objects.values();
+
+    assert.ok(snapshot);
+    assert.match(gunzipSync(snapshot.body).toString("latin1"), /meta\.json[^]*state\.bin[^]*SHA256SUMS/);
+  });
+
+  it("sends an alert when snapshots are overdue, and has sent nothing else but the test message", async () => {
+    // The schedule would end the incident.
+    for (const server of stacks.region.machines) await server.run("systemctl stop consul-snapshot.timer");
+    await recordSnapshot("3 hours ago");
+
+    await eventually("no alert has arrived", () => assert.match(receiver.messages.join(), /FIRING/), 300);
+
+    const alerts = receiver.takeHeadlines().filter((headline) => !headline.includes("TEST"));
+    assert.match(alerts.join("\n"), /^\[FIRING\].* snapshot is 3\.\d hours.*$/);
+
+    await recordSnapshot("now");
+    for (const server of stacks.region.machines) await server.run("systemctl start consul-snapshot.timer");
   });
 
   itInFullRun("names a rejected registry login, although the nodes have the images", async () => {
@@ -266,6 +310,10 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
       permissions.filter((permission) => !policy.includes(`"${permission}"`)),
       [],
     );
+  });
+
+  it("has sent no request to the proxy of the servers' image", () => {
+    assert.deepEqual(proxiedRequests, []);
   });
 
   itInFullRun("rotates as a second person, and refreshes after the first has left", async () => {

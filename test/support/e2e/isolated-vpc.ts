@@ -10,7 +10,6 @@ import * as http from "http";
 import * as https from "https";
 import { AddressInfo } from "net";
 import { dirname, join } from "path";
-import { buffer } from "stream/consumers";
 import { releaseFiles, sha256 } from "../../../cli/tools/release";
 import { findTool } from "../../../hack/tools/find";
 import { createCertificate } from "../alicloud/certificate";
@@ -18,6 +17,7 @@ import { FakeBucket } from "../fakes/bucket";
 import { createSigner, Signer } from "../fixtures/release-signer";
 import { resolveTestedConsul, testedVersion } from "../runner/consul-binary";
 import { isFullRun } from "../runner/scope";
+import { appendToImage } from "../system/machine";
 import { listenIn, mirrorAddress } from "../system/machine-services";
 import { Cluster } from "./cluster";
 import { moveImagesTo, startRegistry } from "./registry";
@@ -66,7 +66,7 @@ export async function isolateVpc(cluster: Cluster, stacks: Stacks): Promise<Isol
     "releases.hashicorp.com": await serveRelease(signer),
     "index.docker.io": dockerHub.serve,
     [registry.host]: requireLogin(registry, acr.serve),
-    [`${mirrorBucketName}.oss-${region}.aliyuncs.com`]: serveBucket(bucket),
+    [`${mirrorBucketName}.oss-${region}.aliyuncs.com`]: bucket.serve,
   };
   const vpcSites: Sites = {
     [registry.vpcHost]: requireLogin(registry, acr.serve),
@@ -108,7 +108,7 @@ export async function isolateVpc(cluster: Cluster, stacks: Stacks): Promise<Isol
 
 async function appendOnEveryHost({ nodes, network }: Cluster, files: Readonly<Record<string, string>>): Promise<void> {
   for (const [path, text] of Object.entries(files)) {
-    network.sandbox.imageAdditions.set(path, text);
+    appendToImage(network.sandbox, path, text);
     for (const node of nodes) await node.run(`mkdir -p ${dirname(path)}; echo '${text}' >>${path}`);
   }
 }
@@ -158,15 +158,6 @@ async function serveRelease(signer: Signer): Promise<http.RequestListener> {
   ]);
 
   return ({ url = "" }, response) => sendFile(response, files.get(url.replace(`/consul/${testedVersion}/`, "")));
-}
-
-function serveBucket(bucket: FakeBucket): http.RequestListener {
-  return (request, response) => {
-    buffer(request).then(
-      (body) => bucket.respond(request, body, response),
-      () => response.destroy(),
-    );
-  };
 }
 
 /** Requires a bucket policy, but does not evaluate it. */

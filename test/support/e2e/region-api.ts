@@ -1,9 +1,9 @@
 // Launches a test machine for each instance that the fake provider records in a region file. It boots with the
-// instance's user data once a disk is attached.
+// instance's user data once the record has a disk, which then arrives during that boot.
 
 import { SimulatedInstance } from "../alicloud/instances";
 import { FakeInstance, listRecordedInstances, readRegion, updateRegion } from "../engine/region";
-import { Disk, Machine, Network } from "../system/machine";
+import { Disk, DiskOptions, Machine, Network } from "../system/machine";
 import { MachineCloud } from "../system/machine-cloud";
 
 export const dataDiskMiB = 256;
@@ -19,6 +19,7 @@ export class RegionApi {
   readonly history: MachineCloud["history"];
   /** By ID. */
   readonly disks = new Map<string, DataDisk>();
+  newDiskContent: DiskOptions["content"];
   private readonly cloud: MachineCloud;
 
   /** @param machines back the instances of the same name. A machine is added for any other instance. */
@@ -58,7 +59,13 @@ export class RegionApi {
     updateRegion(this.regionFile, (region) => (region.deletedDisks ??= []).push(id));
   }
 
-  private async launch({ name, address, userData = "", disks: [diskId = ""] }: FakeInstance): Promise<Machine> {
+  private async launch({
+    name,
+    address,
+    userData = "",
+    roleName,
+    disks: [diskId = ""],
+  }: FakeInstance): Promise<Machine> {
     let machine = this.machines.find((candidate) => candidate.name === name);
     if (machine === undefined) {
       machine = await this.network.createMachine({ name, address });
@@ -66,8 +73,10 @@ export class RegionApi {
     }
 
     machine.setUserData(Buffer.from(userData, "base64").toString());
-    const device =
-      this.disks.get(diskId)?.device ?? (await this.network.createDisk({ serial: diskId, size: dataDiskMiB }));
+    machine.setRole(roleName);
+
+    const newDisk = { serial: diskId, size: dataDiskMiB, content: this.newDiskContent };
+    const device = this.disks.get(diskId)?.device ?? (await this.network.createDisk(newDisk));
     this.disks.set(diskId, { server: name, device });
     await machine.attach(device);
     await machine.boot({ wait: false });

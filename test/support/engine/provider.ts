@@ -50,6 +50,7 @@ interface InstanceInputs {
   readonly instanceName: string;
   readonly privateIp: string;
   readonly userData: string;
+  readonly roleName?: string;
   readonly instanceChargeType?: string;
   readonly tags: Record<string, string>;
 }
@@ -195,7 +196,7 @@ function getPaidUntil({ instanceChargeType }: InstanceInputs): string | undefine
 }
 
 async function createInstance(regionFile: string, id: string, inputs: InstanceInputs) {
-  const { instanceName: name, privateIp: address, tags, userData } = inputs;
+  const { instanceName: name, privateIp: address, tags, userData, roleName } = inputs;
   updateRegion(regionFile, ({ instances, log, unavailable = [] }) => {
     if (unavailable.includes(inputs.imageId)) throw new Error("ErrorCode: InvalidImageId.NotFound");
     if (unavailable.includes(inputs.instanceType)) throw new Error("ErrorCode: OperationDenied.NoStock");
@@ -213,6 +214,7 @@ async function createInstance(regionFile: string, id: string, inputs: InstanceIn
       configDigest,
       version,
       userData,
+      roleName,
       disks: [],
       paidUntil: getPaidUntil(inputs),
     };

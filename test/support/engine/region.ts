@@ -32,6 +32,7 @@ export interface FakeInstance {
   installedVersion?: string;
   /** The user data that the instance was created with, in base64. */
   readonly userData?: string;
+  readonly roleName?: string | undefined;
   disks: string[];
   /** Set for a subscription instance. */
   paidUntil?: string;

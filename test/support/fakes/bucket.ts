@@ -1,5 +1,5 @@
 import { createHash, createHmac, randomUUID } from "crypto";
-import { createServer, IncomingMessage, Server, ServerResponse } from "http";
+import { createServer, IncomingMessage, RequestListener, Server, ServerResponse } from "http";
 import { AddressInfo, Server as NetServer } from "net";
 import { buffer } from "stream/consumers";
 
@@ -40,14 +40,16 @@ export class FakeBucket {
   /** @param scope verifies the signatures in headers. Only for tests whose requests have no query, such as uploads. */
   constructor(private readonly scope?: SigningScope) {}
 
+  readonly serve: RequestListener = (request, response) => {
+    buffer(request).then(
+      (body) => this.respond(request, body, response),
+      () => response.destroy(),
+    );
+  };
+
   /** @param socket an existing listening socket. @returns the URL on loopback if there is none */
   async listen(socket?: NetServer): Promise<string> {
-    const server = createServer((request, response) => {
-      buffer(request).then(
-        (body) => this.respond(request, body, response),
-        () => response.destroy(),
-      );
-    });
+    const server = createServer(this.serve);
     this.servers.push(server);
     await new Promise<void>((done) => (socket ? server.listen(socket, done) : server.listen(0, "127.0.0.1", done)));
     return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;

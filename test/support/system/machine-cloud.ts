@@ -82,8 +82,8 @@ export class MachineCloud extends SimulatedCloud {
   }
 
   protected async execute({ id }: SimulatedInstance, { script, timeoutSeconds }: Job): Promise<InvocationResult> {
-    // Like the agent, this ends only the shell, and none of its children.
-    const shell = `timeout --foreground ${timeoutSeconds} sh 2>&1`;
+    // Like the agent, this has the image's environment, and ends only the shell but none of its children.
+    const shell = `set -a; . /etc/environment; timeout --foreground ${timeoutSeconds} sh 2>&1`;
     const { code, stdout } = await this.getMachine(id).exec(shell, { input: script, timeout: 2 * timeoutSeconds });
     return reportInvocation(code === timedOut ? "timeout" : code, Buffer.from(stdout));
   }
