@@ -9,7 +9,7 @@ import {
   checkTargetChange,
   convergeServers,
   createEcsUpdate,
-  listMissingServers,
+  listUrgentServers,
   sortServers,
   updateServer,
 } from "../../lib/update/platforms/ecs";
@@ -27,6 +27,7 @@ export interface EcsRolloutArgs extends RolloutArgs {
   readonly name: string;
   readonly cloud: Cloud;
   readonly settings: EcsUpdate["settings"];
+  readonly addresses?: EcsUpdate["addresses"];
 }
 
 /** Attaches lib/update/platforms/ecs.ts to the servers' resources. */
@@ -94,8 +95,8 @@ export class EcsRollout {
     void onlyInUpdate(() => update.certificates.getStatuses());
 
     // The order is recorded as dependencies, which are part of a plan.
-    const missing = isUpdating() || usesPlan(getRun().cli) ? listMissingServers(update) : [];
-    return pulumi.output(missing).apply((names) => sortServers(update, names));
+    const urgent = isUpdating() || usesPlan(getRun().cli) ? listUrgentServers(update) : [];
+    return pulumi.output(urgent).apply((names) => sortServers(update, names));
   }
 
   /** @param upToDate for each server, whether its instance matches the settings. `--target` can leave some unchanged. */

@@ -95,6 +95,7 @@ export function createEcsServers(
     settings,
     trust,
     lock,
+    addresses: new Map(servers.nodes.map((node) => [node.name, node.address])),
     pollIntervalMs: defaultPollIntervalMs,
   });
 

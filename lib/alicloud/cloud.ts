@@ -17,6 +17,11 @@ export interface Cloud {
    * @throws MustBeStoppedError
    */
   storeUserData(id: string, userData: string): Promise<void>;
+  /**
+   * An offline cloud does not implement this.
+   * @returns what the instance runs at its next restart, in base64. Undefined if the credentials lack the permission
+   */
+  readUserData?(id: string): Promise<string | undefined>;
   /** Requests a reboot, a stop (which keeps the capacity reserved) or a start. May return before the action begins. */
   power(id: string, action: PowerAction): Promise<void>;
   /**

@@ -4,7 +4,7 @@ import { Host, NonRetryableError } from "../transport/transport";
 import { assistantOfflineMessage, Cloud, MustBeStoppedError, PowerAction } from "./cloud";
 import { Invocation, Invoke, runCommand } from "./cloud-assistant";
 import { CloudConfig } from "./config";
-import { createEcsClient, EcsClient, InvocationResult } from "./ecs-client";
+import { createEcsClient, EcsClient, EcsInstance, InvocationResult } from "./ecs-client";
 import { listResizeTargets } from "./resize";
 import { RpcError, RpcParams } from "./rpc";
 
@@ -26,6 +26,7 @@ export function ecsApi(config: CloudConfig, client: EcsClient = createEcsClient(
       listInstances(client, { RegionId: region, VpcId: vpcId, Tag: [{ Key: key, Value: value }] }),
     run: (ids, command, timeoutSeconds = defaultTimeoutSeconds) => runCommand(invoke, ids, command, timeoutSeconds),
     storeUserData: (id, userData) => storeUserData(client, id, userData),
+    readUserData: (id) => readUserData(client, region, id),
     power: (id, action) => requestPowerAction(client, id, action),
     listAllowedTypes: (id) => listAllowedTypes(client, region, id),
   };
@@ -36,12 +37,23 @@ async function listInstances(client: EcsClient, filter: RpcParams): Promise<Host
     const page = await client("DescribeInstances", { ...filter, MaxResults: 100, NextToken });
     return [page.Instances?.Instance, page.NextToken];
   });
-  return instances.map(({ InstanceId: id = "", InstanceName: name = "", Status: status = "", InstanceChargeType }) => ({
+  return instances.map(toHost);
+}
+
+function toHost(instance: EcsInstance): Host {
+  const { InstanceId: id = "", InstanceName: name = "", Status: status = "", InstanceChargeType } = instance;
+  const [address, ...others] = instance.VpcAttributes?.PrivateIpAddress?.IpAddress ?? [];
+  const tags = (instance.Tags?.Tag ?? []).map(({ TagKey = "", TagValue = "" }) => [TagKey, TagValue] as const);
+
+  return {
     id,
     name,
     status,
     ...(InstanceChargeType === "PrePaid" && { isSubscription: true }),
-  }));
+    // The API does not say which of several addresses is the primary one.
+    ...(address !== undefined && others.length === 0 && { address }),
+    ...(tags.length > 0 && { tags: Object.fromEntries(tags) }),
+  };
 }
 
 async function listAllowedTypes(client: EcsClient, RegionId: string, id: string): Promise<string[] | undefined> {
@@ -66,6 +78,15 @@ async function storeUserData(client: EcsClient, id: string, userData: string): P
     const code = getIncorrectStatusCode(error);
     if (code === undefined) throw error;
     throw new MustBeStoppedError(code, { cause: error });
+  }
+}
+
+async function readUserData(client: EcsClient, RegionId: string, id: string): Promise<string | undefined> {
+  try {
+    return (await client("DescribeUserData", { RegionId, InstanceId: id })).UserData ?? "";
+  } catch (error) {
+    if (error instanceof NonRetryableError) return undefined;
+    throw error;
   }
 }
 

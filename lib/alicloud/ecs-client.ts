@@ -19,28 +19,31 @@ const actions = [
   "StartInstance",
 ] as const;
 
-/** A rollout continues without this permission. */
-type OptionalAction = "DescribeResourcesModification";
+/** A rollout continues without these permissions. */
+type OptionalAction = "DescribeResourcesModification" | "DescribeUserData";
 
 export const requiredPermissions = actions.map((action) => `ecs:${action}`);
 
 /** The response fields that this program reads, across all actions. */
 interface EcsResponse extends StockResponse {
-  Instances?: {
-    Instance?: {
-      InstanceId?: string;
-      InstanceName?: string;
-      InstanceType?: string;
-      Status?: string;
-      InstanceChargeType?: string;
-    }[];
-  };
+  Instances?: { Instance?: EcsInstance[] };
+  UserData?: string;
   NextToken?: string;
   InstanceCloudAssistantStatusSet?: {
     InstanceCloudAssistantStatus?: { InstanceId?: string; CloudAssistantStatus?: string }[];
   };
   InvokeId?: string;
   Invocation?: { NextToken?: string; InvocationResults?: { InvocationResult?: InvocationResult[] } };
+}
+
+export interface EcsInstance {
+  readonly InstanceId?: string;
+  readonly InstanceName?: string;
+  readonly InstanceType?: string;
+  readonly Status?: string;
+  readonly InstanceChargeType?: string;
+  readonly VpcAttributes?: { PrivateIpAddress?: { IpAddress?: string[] } };
+  readonly Tags?: { Tag?: { TagKey?: string; TagValue?: string }[] };
 }
 
 export interface InvocationResult {

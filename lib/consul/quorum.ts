@@ -46,12 +46,14 @@ export interface Sample {
   readonly self: { readonly state: string; readonly applied_index: string } | null;
   /** Digest of the configuration that the server is running, or "" if unknown. */
   readonly runs: string;
+  /** Digest of the configuration on the instance's disk. A failed update can leave one that Consul does not run. */
+  readonly installed?: string;
   /** Autopilot's min_quorum, or 0 if unknown. */
   readonly minQuorum: number;
   /** The programs that the instance's user data refers to, and that it lacks in that version. */
   readonly missingPrograms?: readonly string[];
   /**
-   * The systemd state of consul.service, such as "start-pre" or "absent", or why the watchdog has stopped Consul, such
+   * The systemd state of consul.service, such as "start-pre", "crash-loop" or "absent", or why the watchdog has stopped Consul, such
    * as "disk-full". Set only if Consul does not respond.
    */
   readonly unit?: string;
@@ -102,7 +104,7 @@ export interface QuorumPassed {
   readonly raftIds: ReadonlyMap<string, string>;
   /** Consul versions by server name. */
   readonly versions: ReadonlyMap<string, string>;
-  /** Digests of the running configuration by server name, for the servers that were probed. */
+  /** Digests of the running configuration by server name, if probed. Empty if the disk has another configuration. */
   readonly configDigests: ReadonlyMap<string, string>;
   /** Those of them that lack a program. */
   readonly withoutPrograms: readonly string[];
@@ -152,6 +154,10 @@ const brokenDiskHint = `check \`dmesg\` on its host, and repair or replace the d
 const unitStateDiagnoses: Readonly<Record<string, Omit<Blocker, "server">>> = {
   "start-pre": { message: "is installing Consul", hint: journalHint },
   "auto-restart": { message: "has Consul in a restart loop", hint: journalHint },
+  "crash-loop": {
+    message: "has Consul in a restart loop",
+    hint: `correct or revert the change that caused this, or ${journalHint}`,
+  },
   dead: { message: "has not started Consul yet", hint: journalHint },
   unmounted: {
     message: "cannot use its data disk",
@@ -192,6 +198,12 @@ export function getSamples(probe: ProbeResult | undefined): readonly Sample[] {
   return probe && "samples" in probe ? probe.samples : [];
 }
 
+/** Whether the server's host reports that Consul is not running. A Consul that only does not respond may still vote. */
+export function isConsulDown(probe: ProbeResult | undefined): boolean {
+  const { unit = "" } = getSamples(probe).at(-1) ?? {};
+  return unit === "failed" || Object.hasOwn(unitStateDiagnoses, unit);
+}
+
 /** Formats a blocker without its hint. */
 export function formatBlocker(blocker: Blocker): string {
   return blocker.server === "" ? blocker.message : `${blocker.server} ${blocker.message}`;
@@ -228,7 +240,7 @@ export function checkQuorum(allServers: readonly Server[], query: QuorumQuery = 
   const peers = servers.filter(({ name }) => name !== candidate);
   const problems = findHealthProblems(peers, servers, query);
   if (problems.length > 0) {
-    return { ok: false, final: peers.some(hasRejectedDisk), reasons: mergeByServer(problems, servers) };
+    return { ok: false, final: peers.some(cannotStart), reasons: mergeByServer(problems, servers) };
   }
 
   const quorumLoss = checkRemainingMajority(peers, query);
@@ -262,8 +274,9 @@ function needsManualStart(server: Server): boolean {
   return host?.status === "Stopped" || host?.status === "Ended";
 }
 
-function hasRejectedDisk({ view }: Server): boolean {
-  return getSamples(view).at(-1)?.unit === "unmounted";
+function cannotStart({ view }: Server): boolean {
+  const { unit } = getSamples(view).at(-1) ?? {};
+  return unit === "unmounted" || unit === "crash-loop";
 }
 
 function describeDownHost(server: Server): Blocker {
@@ -461,6 +474,11 @@ export function checkNeededForQuorum(server: string, servers: readonly Server[])
   return [];
 }
 
+function getConfigDigest(sample: Sample | undefined): string {
+  const { runs = "", installed = "" } = sample ?? {};
+  return installed === "" || installed === runs ? runs : "";
+}
+
 /** The last check: all peers must agree on the leader. If they do, returns the state of the cluster. */
 function checkLeader(peers: readonly Server[], query: QuorumQuery): QuorumResult {
   const latestSamples = peers.map(({ view }) => getSamples(view).at(-1));
@@ -496,7 +514,7 @@ function checkLeader(peers: readonly Server[], query: QuorumQuery): QuorumResult
     raftIds: new Map(raftPeers.map(({ Node, ID }) => [Node, ID])),
     versions: new Map(leaderReport?.health?.Servers.map(({ Name, Version }) => [Name, Version])),
     minQuorum: leaderReport?.minQuorum ?? 0,
-    configDigests: new Map(peers.map(({ name }, i) => [name, latestSamples[i]?.runs ?? ""])),
+    configDigests: new Map(peers.map(({ name }, i) => [name, getConfigDigest(latestSamples[i])])),
     withoutPrograms: peers.filter((_, i) => latestSamples[i]?.missingPrograms?.length).map(({ name }) => name),
   };
 }

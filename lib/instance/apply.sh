@@ -1,9 +1,11 @@
 # shellcheck shell=sh disable=SC2154 # upload-part.sh sets `upload`.
 # apply.sh DIGEST MODE: applies the user data with this DIGEST to this running instance. Takes the last part of the
 # upload as upload.sh does, the sender's public key in SENDER, and in KEY the upload's passphrase, encrypted with the
-# secret that both keys share. MODE is "restart", or "reload", which changes nothing if Consul would have to restart.
+# secret that both keys share. MODE is "restart", "validate", or "reload", which changes nothing if a running Consul
+# would have to restart.
 # The last line of output is the result: reloaded, restarted, unchanged or "restart needed".
 # @include instance/upload-part.sh
+# @include instance/exits.sh
 digest=$1 mode=$2 user_data=$upload/user-data
 state=/var/lib/consul-user-data
 trap 'rm -rf "$upload"' EXIT
@@ -66,6 +68,12 @@ if ! read_upload || [ "$(grep -v '^config=' "$user_data" | sha256sum | cut -c 1-
   exit 1
 fi
 
+# `recover` must be the one to start these servers. With their old Raft data, they could elect a second leader.
+if [ "$mode" = reload ] && [ -e /opt/consul/data/recover.pending ] && ! systemctl is-active --quiet consul.service; then
+  echo "apply: this server is stopped for a recovery. Finish that with consul-alicloud recover" >&2
+  exit 1
+fi
+
 store_programs
 
 status=0
@@ -78,4 +86,10 @@ fi
 
 # converge.sh writes this file once it has installed the new files, even if Consul then fails to start.
 if grep -qs "^$digest " /usr/local/lib/consul/wanted; then keep_for_next_boot; fi
+
+# The rollout shows only the last line, and matches on "Consul exits".
+if [ "$status" -ne 0 ] && grep -qs "^$digest " /usr/local/lib/consul/wanted; then
+  read_exits
+  [ "$crashes" -eq 0 ] || echo "apply: Consul exits with the new configuration: $exit_cause" >&2
+fi
 exit "$status"

@@ -1,25 +1,27 @@
 # shellcheck shell=sh disable=SC2154 # user-data.ts sets the variables listed below.
 # The last part of a server's user data. Applies the files in $stage at each boot, and on a running instance if
 # CONSUL_APPLY is set (apply.sh). Uses the variables of staged-files.sh, config and start (digests), units and programs
-# (lists), lib and acl (directories), left_marker and watchdog_marker (paths) and legacy_servers (a count).
+# (lists), lib and acl (directories), left_marker (a path) and legacy_servers (a count).
 log() { echo "consul-converge: $*"; }
+is_active() { systemctl is-active --quiet "$1"; }
 
 if [ -n "${CONSUL_APPLY:-}" ] && [ -e "$left_marker" ]; then
   fail "this server has left the cluster. To rejoin, run as root: rm $left_marker && systemctl start consul"
 fi
 validate_config
+if [ "${CONSUL_APPLY:-}" = validate ]; then
+  echo unchanged
+  exit 0
+fi
 
 # consul.service records the digests that it starts with.
 running_digests=$(cat /run/consul.runs 2>/dev/null) || running_digests=
-needs_restart() { [ "${running_digests#* }" != "$start" ] || ! systemctl is-active --quiet consul.service; }
+needs_restart() { [ "${running_digests#* }" != "$start" ] || ! is_active consul.service; }
 
-# If Consul is not installed, as after a first boot with a wrong mirror, or the watchdog has stopped it, a restart
-# interrupts nothing.
-cannot_start=
-if [ ! -x "$consul" ] || [ -e "$watchdog_marker" ]; then
-  systemctl is-active --quiet consul.service || cannot_start=yes
-fi
-if [ "${CONSUL_APPLY:-}" = reload ] && [ -z "$cannot_start" ] && needs_restart; then
+# If Consul is not running, a restart interrupts nothing.
+is_down=
+is_active consul.service || is_down=yes
+if [ "${CONSUL_APPLY:-}" = reload ] && [ -z "$is_down" ] && needs_restart; then
   echo "restart needed"
   exit 0
 fi
@@ -54,14 +56,25 @@ if [ -z "${CONSUL_APPLY:-}" ]; then
 fi
 
 if has_changed "$lib/watchdog.sh" || has_changed /etc/systemd/system/consul-watchdog.service ||
-  ! systemctl is-active --quiet consul-watchdog.service; then
+  ! is_active consul-watchdog.service; then
   systemctl restart --no-block consul-watchdog.service
 fi
 
-if [ -n "$cannot_start" ]; then
-  # The unit installs Consul from the new mirror, and waits for the watchdog and the other servers.
+start_timers() {
+  for unit in $units; do
+    case $unit in *.timer) ;; *) continue ;; esac
+    if has_changed "/etc/systemd/system/$unit" || ! is_active "$unit"; then
+      systemctl restart --no-block "$unit"
+    fi
+  done
+}
+
+if [ -n "$is_down" ]; then
+  # The units install Consul, and wait for the watchdog and for the other servers, which may be down too.
   systemctl reset-failed consul-disk.service 2>/dev/null || :
-  systemctl restart --no-block consul.service
+  systemctl restart --no-block consul.service consul-acl.service
+  rm -f /run/consul.acl
+  start_timers
   echo restarted
   exit 0
 fi
@@ -89,7 +102,7 @@ reload_consul() {
 if needs_restart; then
   restart_consul
   result=restarted
-elif [ "$running_digests" != "$config $start" ]; then
+elif [ "$running_digests" != "$config $start" ] || has_changed "$etc/"; then
   reload_consul
   cp "$lib/wanted" /run/consul.runs
   result=reloaded
@@ -102,8 +115,11 @@ is_applied() {
   [ "$(cat /run/consul.runs 2>/dev/null)" = "$config $start" ] || return 1
   [ "$result" != restarted ] || api_body GET status/leader 2>/dev/null | grep -q :8300
 }
-deadline=$(($(date +%s) + 60))
+deadline=$(($(date +%s) + 60)) polls_while_down=0
 until is_applied; do
+  # This allows one exit, after which systemd waits for 5 s. apply.sh adds Consul's error.
+  is_active consul.service || polls_while_down=$((polls_while_down + 1))
+  [ "$polls_while_down" -lt 40 ] || fail "Consul exits with the new configuration"
   [ "$(date +%s)" -lt "$deadline" ] || fail "Consul is running but has no leader after 60 seconds: $(recent_logs)"
   sleep 0.2
 done
@@ -119,10 +135,5 @@ elif [ "$(cat /run/consul.acl 2>/dev/null)" != "$acl_digest" ]; then
   echo "$acl_digest" >/run/consul.acl
 fi
 
-for unit in $units; do
-  case $unit in *.timer) ;; *) continue ;; esac
-  if has_changed "/etc/systemd/system/$unit" || ! systemctl is-active --quiet "$unit"; then
-    systemctl restart "$unit"
-  fi
-done
+start_timers
 echo "$result"

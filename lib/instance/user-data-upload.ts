@@ -11,7 +11,10 @@ import { findReferencedPrograms } from "./programs";
 import { UserData } from "./user-data";
 
 /** Characters of encrypted text that fit into one command, next to upload.sh and next to apply.sh. */
-const partLength = { upload: 15_000, apply: 12_000 } as const;
+const partLength = { upload: 15_000, apply: 11_000 } as const;
+
+/** See apply.sh. */
+export type ApplyAction = "validate" | "reload" | "restart";
 
 /**
  * Uploads user data with the programs that it refers to, and applies it. This takes two to four commands.
@@ -21,7 +24,7 @@ const partLength = { upload: 15_000, apply: 12_000 } as const;
 export async function applyUserData(
   run: (command: Command) => Promise<CommandResult>,
   { text, config }: Pick<UserData, "text" | "config">,
-  mode: "reload" | "restart",
+  mode: ApplyAction,
 ): Promise<CommandResult> {
   const id = randomUUID();
   const passphrase = randomBytes(32).toString("hex");

@@ -8,7 +8,6 @@ import { selectRestartConfig } from "../consul/config/reload";
 import { readApiScript } from "../consul/scripts";
 import { digest, fingerprint, splitFingerprints } from "../consul/config/secrets";
 import { buildSnapshotFiles, SnapshotConfig } from "../snapshots/snapshots";
-import { watchdogMarker } from "../consul/config/watchdog";
 import { checkUserDataSize, renderBoothookBody, userDataLimit } from "./boothook";
 import {
   aclDir,
@@ -66,6 +65,26 @@ export function encodeUserDataForBoot(userData: UserData): string {
 }
 
 /**
+ * Like `encodeUserDataForBoot`, for an instance that an update stops. The comment tells a later update that it may start
+ * the instance. An update that ends with healthy servers removes it.
+ */
+export function encodeUserDataForStop(userData: UserData): string {
+  return encodeUserData({ ...userData, text: `${userData.text}# stop ${randomBytes(4).toString("hex")}\n` });
+}
+
+/** What ECS has stored for an instance's next boot. */
+export interface StoredUserData {
+  /** Undefined if the user data is empty or from the first release. */
+  readonly config: string | undefined;
+  readonly isStoppedByUpdate: boolean;
+}
+
+export function parseStoredUserData(encoded: string): StoredUserData {
+  const text = Buffer.from(encoded, "base64").toString();
+  return { config: /^config=(\w+)$/m.exec(text)?.[1], isStoppedByUpdate: /# stop \w{8}\n$/.test(text) };
+}
+
+/**
  * Renders a server's user data as a cloud-init boothook. cloud-init fetches and runs it on every boot, before
  * sysinit.target, so anything that has to wait runs in a systemd unit instead (docs/contributing/assumptions/cloud.md).
  * @throws if the result exceeds the ECS size limit
@@ -102,7 +121,7 @@ function assembleWithout(server: ServerInstanceConfig, programPaths: readonly st
   const header = ["#cloud-boothook", "#!/bin/sh", `# Consul server ${server.node.name}. Managed by Pulumi.`];
   const setup = [
     `lib=${scriptDir} etc=${etcDir} acl=${aclDir} consul=${getInstanceLayout(server.version).consul}`,
-    `left_marker=${leftMarker} watchdog_marker=${watchdogMarker} legacy_servers=${server.migration?.servers.length ?? 0}`,
+    `left_marker=${leftMarker} legacy_servers=${server.migration?.servers.length ?? 0}`,
     `units="${units.join(" ")}"`,
     `install -d -m 0700 ${aclDir}`,
   ];

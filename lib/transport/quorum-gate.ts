@@ -21,8 +21,8 @@ export interface QuorumGateArgs {
   };
   readonly pollIntervalMs: number;
   readonly onProgress: (line: string) => void;
-  /** Called with the servers that block the gate, before it polls again. Resolves to a reason to give up, if any. */
-  readonly onUnhealthy?: (servers: readonly Server[]) => Promise<string | undefined>;
+  /** Called while the gate is blocked, before it polls again. Its result, if any, replaces the gate's own. */
+  readonly onUnhealthy?: UnhealthyCheck;
   /** Adds the caller's advice to the error. */
   readonly createError?: (failure: GateFailure) => Error;
   /** Ends a wait early. */
@@ -38,7 +38,7 @@ export interface GateFailure {
   readonly final: boolean;
 }
 
-interface CheckResult {
+export interface CheckResult {
   /** Why the operation cannot continue. Empty if it can. A plain string applies to the whole cluster. */
   readonly reasons: readonly (Blocker | string)[];
   /** True if waiting cannot resolve the problem. */
@@ -49,6 +49,11 @@ interface CheckResult {
 
 /** Runs each time that the cluster is found healthy, and can still block. */
 export type HealthyCheck = (cluster: QuorumPassed, hosts: readonly Host[]) => Promise<CheckResult>;
+
+export type UnhealthyCheck = (
+  servers: readonly Server[],
+  blockers: readonly Blocker[],
+) => Promise<CheckResult | undefined>;
 
 /** How long the gate waits before it shows hints. A server that is merely starting is healthy by then. */
 const hintDelayMs = 60_000;
@@ -178,9 +183,7 @@ export class QuorumGate {
         if (keptResult.ok) return whenHealthy(keptResult, kept);
       }
 
-      const blocking = servers.filter(({ name }) => result.reasons.some(({ server }) => server === name));
-      const error = await onUnhealthy?.(blocking);
-      return error === undefined ? result : { reasons: [error], final: true };
+      return (await onUnhealthy?.(servers, result.reasons)) ?? result;
     });
   }
 

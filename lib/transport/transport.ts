@@ -8,6 +8,10 @@ export interface Host extends HostState {
   readonly name: string;
   /** Set for an ECS instance that is paid in advance. */
   readonly isSubscription?: boolean;
+  /** The private IP address of an ECS instance. */
+  readonly address?: string;
+  /** The tags of an ECS instance. */
+  readonly tags?: Readonly<Record<string, string>>;
 }
 
 /**

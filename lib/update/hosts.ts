@@ -1,6 +1,8 @@
-import type { Command } from "../consul/commands";
-import { Host, runOnAnyHost } from "../transport/transport";
-import type { ServersUpdate } from "./update";
+import { Command, parseView, probeQuorum } from "../consul/commands";
+import { isConsulDown, ProbeResult } from "../consul/quorum";
+import { parseStoredUserData, StoredUserData } from "../instance/user-data";
+import { Host, runOnAnyHost, runOnHost } from "../transport/transport";
+import type { EcsUpdate, ServersUpdate } from "./update";
 
 /** The running servers that gate.skip does not list. If it lists them all, the running servers. */
 export async function listUsableHosts({ transport, gate }: ServersUpdate): Promise<Host[]> {
@@ -12,6 +14,30 @@ export async function listUsableHosts({ transport, gate }: ServersUpdate): Promi
 /** Avoids servers in gate.skip: one may still have an old token in its files, and would revoke the current one. */
 export async function runOnActiveServer({ transport, gate }: ServersUpdate, command: Command): Promise<string> {
   return runOnAnyHost(transport, gate.filterActiveHosts(await transport.list()), command);
+}
+
+/** Takes one sample on a running host. */
+export async function probeHost({ transport }: ServersUpdate, host: Host): Promise<ProbeResult> {
+  const result = await runOnHost(transport, host, probeQuorum(1));
+  return "output" in result ? parseView(result.output) : result;
+}
+
+/** Whether the server is known not to be running, so that stopping it cannot cost quorum. */
+export async function isServerDown(update: ServersUpdate, server: string): Promise<boolean> {
+  const host = (await update.transport.list()).find(({ name }) => name === server);
+  if (host?.status !== "Running") return host?.status === "Stopped";
+
+  return isConsulDown(await probeHost(update, host));
+}
+
+export async function readStoredUserData({ cloud }: EcsUpdate, { id }: Host): Promise<StoredUserData | undefined> {
+  const encoded = await cloud.readUserData?.(id);
+  return encoded === undefined ? undefined : parseStoredUserData(encoded);
+}
+
+/** False for an instance that someone else has stopped. */
+export async function isStoppedByUpdate(update: EcsUpdate, host: Host): Promise<boolean> {
+  return host.status === "Stopped" && (await readStoredUserData(update, host))?.isStoppedByUpdate === true;
 }
 
 /** The settings allow this only in Kubernetes, where it lets an update replace pods that cannot become healthy. */

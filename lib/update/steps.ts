@@ -8,7 +8,7 @@ import { hasExpiringCertificates, renewCertificates } from "./changes/certificat
 import { installGossipKeys, mayHaveOldCredentials, removeOldCredentials } from "./changes/credentials";
 import { registerContentsFolder, syncContents, syncPeerings } from "./changes/data";
 import { takeFirstSnapshot } from "./changes/first-snapshot";
-import { configureInstance, growDataDisk, sendPrograms, stopInstance } from "./changes/instance";
+import { configureInstance, growDataDisk, sendPrograms, stopInstance, validateUserData } from "./changes/instance";
 import {
   createManagementToken,
   lacksManagementToken,
@@ -16,9 +16,9 @@ import {
   revokeOldManagementTokens,
 } from "./changes/management-token";
 import { prepareToStop, setMinQuorum } from "./changes/raft";
+import { hasOtherUserData, repairInstance, restoreUserData, startStoppedInstance } from "./changes/repair";
 import { reloadServerPods } from "./changes/server-pods";
 import { needsUpgradeSnapshot, takeUpgradeSnapshot } from "./changes/upgrade-snapshot";
-import { hasBootedWithoutUserData, repairUserData } from "./changes/user-data-repair";
 import { defineStep } from "./run";
 
 export const steps = {
@@ -42,12 +42,17 @@ export const steps = {
     check: hasExpiringCertificates,
     apply: renewCertificates,
   }),
-  repairUserData: defineStep({
-    title: "Store and run an instance's user data again",
-    when: "It booted without it",
+  repairInstance: defineStep({
+    title: "Start Consul with the desired configuration",
+    when: "It is not running, and its instance has another or none",
     lock: "required",
-    check: hasBootedWithoutUserData,
-    apply: repairUserData,
+    apply: repairInstance,
+  }),
+  startStoppedInstance: defineStep({
+    title: "Start an instance",
+    when: "A failed update has left it stopped",
+    lock: "required",
+    apply: startStoppedInstance,
   }),
   installGossipKeys: defineStep({
     title: "Install the gossip keys and set the primary key",
@@ -80,11 +85,24 @@ export const steps = {
     lock: "required",
     apply: sendPrograms,
   }),
+  validateUserData: defineStep({
+    title: "Validate a configuration for the next boot",
+    when: "An instance's address changes",
+    lock: "required",
+    apply: validateUserData,
+  }),
   stopInstance: defineStep({
     title: "Stop an instance",
     when: "Its image, type or address changes",
     lock: "required",
     apply: stopInstance,
+  }),
+  restoreUserData: defineStep({
+    title: "Store an instance's user data again",
+    when: "A stop or a failed update has left another",
+    lock: "required",
+    check: hasOtherUserData,
+    apply: restoreUserData,
   }),
   setMinQuorum: defineStep({
     title: "Set autopilot's `min_quorum`",

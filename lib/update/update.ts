@@ -56,7 +56,9 @@ export interface RemoteUpdate extends ServersUpdate {
 }
 
 export interface EcsUpdate extends RemoteUpdate {
-  readonly cloud: Pick<Cloud, "storeUserData" | "power">;
+  readonly cloud: Pick<Cloud, "storeUserData" | "readUserData" | "power">;
+  /** The desired private IP address, by server. */
+  readonly addresses?: ReadonlyMap<string, string> | undefined;
   readonly settings: UpdateSettings & { readonly downloadMirror: string; readonly downloadSha256: string };
   /** A server's desired user data. Undefined while it depends on a resource that the update has not reached. */
   readonly getUserData: (server: string) => Promise<UserData | undefined>;

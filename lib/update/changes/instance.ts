@@ -2,12 +2,12 @@
 
 import { MustBeStoppedError } from "../../alicloud/cloud";
 import { ApplyResult, growFileSystem, installConsul, parseApplyResult } from "../../consul/commands";
-import { encodeUserData, encodeUserDataForBoot, UserData } from "../../instance/user-data";
-import { applyUserData } from "../../instance/user-data-upload";
+import { encodeUserData, encodeUserDataForBoot, encodeUserDataForStop, UserData } from "../../instance/user-data";
+import { ApplyAction, applyUserData } from "../../instance/user-data-upload";
 import { serverConnectivityHint } from "../../consul/quorum";
 import { formatDocsPath } from "../../util/hints";
 import { Pending, poll } from "../../util/poll";
-import { CommandResult, findHost, Host, runOnAnyHost, runOnHost } from "../../transport/transport";
+import { CommandResult, findHost, Host, NonRetryableError, runOnAnyHost, runOnHost } from "../../transport/transport";
 import type { EcsUpdate } from "../update";
 
 /** How new configuration takes effect. "upgrade" installs the target version if it is missing, then restarts Consul. */
@@ -22,6 +22,9 @@ const applyTimeoutSeconds = 400;
  * data.
  */
 const transientProblems = /ACL not found|the upload is incomplete/;
+
+/** The quorum gate repeats a repair that has failed for any other reason. */
+const finalProblems = /configuration is invalid|stopped for a recovery/;
 
 const appliedMessages: Readonly<Record<Exclude<ApplyResult, "restart needed">, string>> = {
   reloaded: "Consul reloaded its configuration",
@@ -44,26 +47,17 @@ export async function configureInstance(
   mode: ApplyMode,
   waitUntilSafeToStop: () => Promise<void>,
 ): Promise<void> {
-  const { cloud, transport, settings } = update;
-  const instance = await findHost(transport, server);
+  const instance = await findHost(update.transport, server);
   if (instance.status !== "Running") return repairByBooting(update, instance, userData);
 
-  if (mode === "upgrade") {
-    const { version, downloadMirror, downloadSha256 } = settings;
-    update.log.progress(`${server}: installing Consul ${version} if necessary`);
-    const command = installConsul(version, downloadMirror, downloadSha256);
-    const installOutput = await runWithRetry(update, instance, () =>
-      runOnHost(transport, instance, command, installTimeoutSeconds),
-    );
-    if (installOutput === undefined) return repairByBooting(update, instance, userData);
+  if (mode === "upgrade" && (await install(update, instance)) === undefined) {
+    return repairByBooting(update, instance, userData);
   }
 
-  try {
-    await cloud.storeUserData(instance.id, encodeUserData(userData));
-  } catch (error) {
-    if (!(error instanceof MustBeStoppedError)) throw error;
+  const rejection = await storeWhileRunning(update, instance, encodeUserData(userData));
+  if (rejection) {
     if (mode === "reload") await waitUntilSafeToStop();
-    return storeWhileStopped(update, instance, userData, error);
+    return storeWhileStopped(update, instance, userData, rejection);
   }
 
   const action = mode === "reload" ? "reload" : "restart";
@@ -79,6 +73,37 @@ export async function configureInstance(
   update.log.progress(`${server}: ${appliedMessages[applied]}`);
 }
 
+/** For user data that can take effect only at the next boot. Installs its version of Consul, and changes nothing else. */
+export async function validateUserData(update: EcsUpdate, server: string, userData: UserData): Promise<void> {
+  const instance = await findHost(update.transport, server);
+  if (instance.status !== "Running") return;
+
+  if ((await install(update, instance)) !== undefined) await upload(update, instance, userData, "validate");
+}
+
+/** @returns the error if ECS accepts user data only for stopped instances */
+export async function storeWhileRunning(
+  { cloud }: EcsUpdate,
+  { id }: Host,
+  encoded: string,
+): Promise<MustBeStoppedError | undefined> {
+  try {
+    await cloud.storeUserData(id, encoded);
+    return undefined;
+  } catch (error) {
+    if (error instanceof MustBeStoppedError) return error;
+    throw error;
+  }
+}
+
+function install(update: EcsUpdate, instance: Host): Promise<string | undefined> {
+  const { version, downloadMirror, downloadSha256 } = update.settings;
+  const command = installConsul(version, downloadMirror, downloadSha256);
+
+  update.log.progress(`${instance.name}: installing Consul ${version} if necessary`);
+  return runWithRetry(update, instance, () => runOnHost(update.transport, instance, command, installTimeoutSeconds));
+}
+
 /** For a server that already runs this user data. Consul neither reloads nor restarts. */
 export async function sendPrograms(update: EcsUpdate, server: string, userData: UserData): Promise<void> {
   update.log.progress(`${server}: sending the programs that its user data refers to`);
@@ -89,7 +114,7 @@ function upload(
   update: EcsUpdate,
   instance: Host,
   userData: UserData,
-  action: "reload" | "restart",
+  action: ApplyAction,
 ): Promise<string | undefined> {
   return runWithRetry(update, instance, () =>
     applyUserData((command) => runOnHost(update.transport, instance, command, applyTimeoutSeconds), userData, action),
@@ -187,7 +212,16 @@ async function storeWhileStopped(
     `stopping and starting ${name} (${id}): ECS rejected new user data for the running instance (${cause.message})`,
   );
   await changePowerState(update, name, "stop");
-  await update.cloud.storeUserData(id, encodeUserDataForBoot(userData));
+  await startInstance(update, { id, name }, userData);
+}
+
+/** Starts a stopped instance with this user data. If that fails, the next update tries again. */
+export async function startInstance(
+  update: EcsUpdate,
+  { id, name }: Pick<Host, "id" | "name">,
+  userData: UserData,
+): Promise<void> {
+  await update.cloud.storeUserData(id, encodeUserDataForStop(userData));
   await changePowerState(update, name, "start");
 }
 
@@ -216,18 +250,36 @@ async function changePowerState(update: EcsUpdate, server: string, action: "stop
   await poll(check, { timeoutMs: Infinity, intervalMs: pollIntervalMs });
 }
 
-/** The provider's own stop may release the instance's capacity, and there may be none left to start it again. */
-export function stopInstance(update: EcsUpdate, server: string): Promise<void> {
-  return changePowerState(update, server, "stop");
+/**
+ * Stops an instance for the provider, which then starts it with this user data. The provider's own stop may release the
+ * instance's capacity, and there may be none left to start it again.
+ */
+export async function stopInstance(update: EcsUpdate, server: string, userData: UserData): Promise<void> {
+  const instance = await findHost(update.transport, server);
+  const encoded = encodeUserDataForStop(userData);
+
+  update.log.progress(`${server}: stopping the instance`);
+  const rejection = await storeWhileRunning(update, instance, encoded);
+  await changePowerState(update, server, "stop");
+  if (rejection) await update.cloud.storeUserData(instance.id, encoded);
 }
 
 function createUpdateError(instance: Host, problem: string, ran: boolean): Error {
   const hint = ran ? getFailedCommandHint(instance, problem) : getUnreachableHint(instance, problem);
   const runbook = formatDocsPath("runbooks/rollout-blocked.md#errors-after-the-gate");
-  return new Error(`failed to update ${instance.name} (${instance.id}): ${problem}. ${hint}\nSee ${runbook}`);
+  const message = `failed to update ${instance.name} (${instance.id}): ${problem}. ${hint}\nSee ${runbook}`;
+  return ran && finalProblems.test(problem) ? new NonRetryableError(message) : new Error(message);
 }
 
-function getFailedCommandHint({ id }: Host, problem: string): string {
+function getFailedCommandHint({ id, name }: Host, problem: string): string {
+  if (problem.includes("Consul exits")) return `Correct or revert the change, and run \`pulumi up\` to repair ${name}`;
+  if (problem.includes("has no leader")) {
+    return (
+      `Fix this and run \`pulumi up\` again to resume. To correct or revert the change instead, also add ${name} to ` +
+      "consul:gate.skip, because its Consul is running"
+    );
+  }
+
   // A server that its peers cannot reach fails every request that needs the leader. A reboot alone does not fix that.
   const fix = problem.includes("Consul does not answer")
     ? `Check that ${serverConnectivityHint}, reboot the instance (${formatRebootCommand(id)}),`

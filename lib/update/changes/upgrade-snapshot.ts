@@ -11,6 +11,8 @@ interface Upgrade {
   readonly deployedVersion: string | undefined;
   /** Where the leader stores the snapshot. */
   readonly directory: string;
+  /** The server to upgrade, if its Consul is not running. */
+  readonly down?: string | undefined;
 }
 
 /** Only the first server to be upgraded takes one. */
@@ -30,26 +32,27 @@ async function hasUpgradeStarted(transport: Transport, lost: readonly string[]):
 
 /**
  * Only a restore can undo an upgrade. The snapshot can take minutes, so the caller must pass the quorum gate again.
- * @throws if the snapshot fails, unless consul:gate.skip shows that the update is a repair
+ * @throws if the snapshot fails, unless a server is down or in consul:gate.skip: the update is then a repair
  */
-export async function takeUpgradeSnapshot(update: UpgradeUpdate, { directory }: Upgrade): Promise<void> {
+export async function takeUpgradeSnapshot(update: UpgradeUpdate, { directory, down }: Upgrade): Promise<void> {
   const { transport, log } = update;
   const { version, gate } = update.settings;
+  const lost = down === undefined ? gate.skip : [...gate.skip, down];
   updatesWithSnapshot.add(update);
 
   try {
-    if (await hasUpgradeStarted(transport, gate.skip)) return;
+    if (await hasUpgradeStarted(transport, lost)) return;
 
-    const { leader } = await readCluster(transport, { waitSeconds: 30, avoid: gate.skip });
+    const { leader } = await readCluster(transport, { waitSeconds: 30, avoid: lost });
     // The leader may be a legacy server during a migration. The others forward the request to it.
     const host = leader ?? (await transport.list()).find(({ status }) => status === "Running");
     const file = host && (await saveOnServer(transport, host, directory, "upgrade"));
     if (file) log.info(`took snapshot ${file.id} before the upgrade to Consul ${version}`);
   } catch (error) {
     const message = `cannot take a snapshot before the upgrade to Consul ${version}: ${(error as Error).message}`;
-    if (gate.skip.length === 0) {
+    if (lost.length === 0) {
       throw new Error(`${message}\nFix this and run \`pulumi up\` again to resume.`);
     }
-    log.warn(`${message}; continuing because consul:gate.skip is set`);
+    log.warn(`${message}; continuing because ${down === undefined ? "consul:gate.skip is set" : `${down} is down`}`);
   }
 }

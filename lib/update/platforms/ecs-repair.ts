@@ -1,9 +1,139 @@
-// What an update repairs on ECS servers although their resources have no diff.
+// What an update repairs on ECS servers although their resources have no diff, or their turn has not come. A hook that
+// fails saves no tags, so after a revert only the instance knows that it has another configuration.
 
-import type { QuorumPassed } from "../../consul/quorum";
+import { Blocker, getSamples, isConsulDown, ProbeResult, QuorumPassed, Server } from "../../consul/quorum";
+import { serverSnapshotDirs } from "../../snapshots/snapshots";
+import type { CheckResult } from "../../transport/quorum-gate";
+import { Host, NonRetryableError } from "../../transport/transport";
+import { formatDocsPath } from "../../util/hints";
+import { isStoppedByUpdate, probeHost } from "../hosts";
 import { runStep } from "../run";
 import { steps } from "../steps";
 import type { EcsUpdate } from "../update";
+
+/**
+ * Runs while the quorum gate is blocked. Stopping a Consul that is not running cannot cost quorum, so each such server
+ * gets the desired configuration at once, whatever state the others are in.
+ * @returns why the gate should poll again or give up. Undefined if there was nothing to repair.
+ */
+export async function repairDownServers(
+  update: EcsUpdate,
+  servers: readonly Server[],
+  blockers: readonly Blocker[],
+): Promise<CheckResult | undefined> {
+  const hasLeader = servers.some(({ view }) => getSamples(view).at(-1)?.leader);
+  const isSuspect = (name: string): boolean => !hasLeader || blockers.some(({ server }) => server === name);
+
+  const reasons: string[] = [];
+  let final = false;
+  for (const host of await update.transport.list()) {
+    if (update.gate.isSkipped(host.name) || !isSuspect(host.name)) continue;
+
+    try {
+      const gateView = servers.find(({ name }) => name === host.name)?.view;
+      const reason = await (host.status === "Running"
+        ? repairRunningInstance(update, host, gateView)
+        : repairStoppedInstance(update, host));
+      if (reason !== undefined) reasons.push(reason);
+    } catch (error) {
+      reasons.push((error as Error).message);
+      final ||= error instanceof NonRetryableError;
+    }
+  }
+  return reasons.length > 0 ? { reasons, final } : undefined;
+}
+
+/** @param gateView the gate does not probe the server that it is about to stop, nor any while an instance is stopped */
+async function repairRunningInstance(
+  update: EcsUpdate,
+  host: Host,
+  gateView: ProbeResult | undefined,
+): Promise<string | undefined> {
+  const { id, name } = host;
+  const view = gateView ?? (await probeHost(update, host));
+  const { unit, installed = "" } = getSamples(view).at(-1) ?? {};
+  const isBooting = installed === "" && unit !== "absent";
+  if (!isConsulDown(view) || isBooting || unit === "left") return undefined;
+
+  const userData = await update.getUserData(name);
+  if (userData === undefined) return `${name} is waiting for its configuration`;
+  if (installed === userData.config) return undefined;
+
+  await prepareRepair(update, host);
+  update.log.warn(`${name} (${id}) ${unit === "absent" ? withoutUserDataWarning : downWarning}`);
+  await runStep(update, steps.repairInstance, name, userData);
+  return `${name} is starting with the desired configuration`;
+}
+
+async function repairStoppedInstance(update: EcsUpdate, host: Host): Promise<string | undefined> {
+  if (!(await isStoppedByUpdate(update, host))) return undefined;
+
+  const userData = await update.getUserData(host.name);
+  if (userData === undefined) return `${host.name} is waiting for its configuration`;
+
+  await prepareRepair(update, host);
+  await runStep(update, steps.startStoppedInstance, host, userData);
+  return `${host.name} is starting with the desired configuration`;
+}
+
+const downWarning = "is not running Consul, and has another configuration: applying the desired one now";
+
+/** ECS does not promise that user data survives an image change (docs/contributing/assumptions/cloud.md). */
+const withoutUserDataWarning =
+  "booted without running its user data: storing it again and running it now. Either an image change dropped it, or " +
+  `the image's cloud-init cannot read it (${formatDocsPath("runbooks/troubleshooting.md#an-instance-has-no-consul-units")})`;
+
+export function hasOtherAddress({ addresses }: EcsUpdate, { name, address }: Host): boolean {
+  const desired = addresses?.get(name);
+  return address !== undefined && desired !== undefined && address !== desired;
+}
+
+async function prepareRepair(update: EcsUpdate, host: Host): Promise<void> {
+  if (hasOtherAddress(update, host)) {
+    throw new NonRetryableError(
+      `cannot repair ${host.name}: its instance has the address ${host.address ?? ""}, which is not the one in ` +
+        "consul:servers.nodes. Run `pulumi up --refresh`",
+    );
+  }
+  await snapshotBeforeRepair(update, host.name, host.tags?.["consul-version"]);
+}
+
+/** A server that is down gets a new version before any other, so the snapshot for a rollback must come first. */
+export async function snapshotBeforeRepair(
+  update: EcsUpdate,
+  down: string,
+  deployedVersion: string | undefined,
+): Promise<void> {
+  await runStep(update, steps.takeUpgradeSnapshot, { deployedVersion, directory: serverSnapshotDirs.ecs, down });
+}
+
+/**
+ * Gives a server in gate.skip the desired configuration if it has another. That list is the way to repair a Consul that
+ * runs but is not healthy. One that was stopped on purpose, as `server replace` does, stays stopped.
+ * @param passGate checks that quorum does not depend on the server
+ */
+export async function repairSkippedServer(
+  update: EcsUpdate,
+  server: string,
+  passGate: () => Promise<void>,
+): Promise<void> {
+  try {
+    const host = (await update.transport.list()).find(({ name }) => name === server);
+    const userData = await update.getUserData(server);
+    if (host === undefined || userData === undefined || hasOtherAddress(update, host)) return;
+
+    if (await isStoppedByUpdate(update, host)) await runStep(update, steps.startStoppedInstance, host, userData);
+    if (host.status !== "Running") return;
+
+    const { unit = "", installed } = getSamples(await probeHost(update, host)).at(-1) ?? {};
+    if (!installed || installed === userData.config || ["dead", "left"].includes(unit)) return;
+
+    await update.certificates.waitUntilValid();
+    await runStep(update, steps.configureInstance, server, userData, "reload", passGate);
+  } catch (error) {
+    update.log.warn(`${(error as Error).message}; continuing because ${server} is listed in consul:gate.skip`);
+  }
+}
 
 /**
  * A server with an outdated configuration is left out: it gets its programs with the new one.

@@ -10,15 +10,21 @@ import { isSameVersion } from "../../consul/versions/releases";
 import { serverSnapshotDirs } from "../../snapshots/snapshots";
 import { getRolloutTarget, validateTargetChange, validateVersionChange } from "../../consul/versions/upgrade";
 import { CertificateMonitor, CertificateMonitorArgs } from "../certificate-monitor";
-import type { ApplyMode } from "../changes/instance";
 import { createUpdateGate } from "../gate";
 import { checkLogStore } from "../guards/log-store";
+import { isServerDown } from "../hosts";
 import { changesSigningCa, planRotationStep, prepareRotation } from "../rotation";
-import { runStep } from "../run";
+import { runOnce, runStep } from "../run";
 import { beginUpdate, repairManagementToken } from "../servers";
 import { steps } from "../steps";
 import type { EcsUpdate } from "../update";
-import { sendMissingPrograms } from "./ecs-repair";
+import {
+  hasOtherAddress,
+  repairDownServers,
+  repairSkippedServer,
+  sendMissingPrograms,
+  snapshotBeforeRepair,
+} from "./ecs-repair";
 
 /** @param userData returns the desired user data, by server */
 export function createEcsUpdate(
@@ -26,31 +32,40 @@ export function createEcsUpdate(
   userData: ReadonlyMap<string, () => Promise<UserData>>,
 ): EcsUpdate {
   const certificates = new CertificateMonitor(args, certificateDates);
-  const gate = createUpdateGate({ ...args, certificates }, async (unhealthy) => {
-    for (const server of unhealthy) {
-      const getUserData = userData.get(server.name);
-      if (getUserData) await runStep(update, steps.repairUserData, server, getUserData);
-    }
-  });
+  const gate = createUpdateGate({ ...args, certificates }, (servers, blockers) =>
+    repairDownServers(update, servers, blockers),
+  );
 
-  // The gate also runs in a hook that the data disks wait for, and user data has their IDs.
-  const getUserData = (server: string) =>
-    Promise.race([userData.get(server)?.(), sleep(args.pollIntervalMs, undefined)]);
+  // The gate runs in hooks, which may hold up the resources that another server's user data depends on.
+  async function getUserData(server: string): Promise<UserData | undefined> {
+    const timer = new AbortController();
+    const timeout = sleep(args.pollIntervalMs, undefined, { signal: timer.signal });
+    return Promise.race([userData.get(server)?.(), timeout]).finally(() => timer.abort());
+  }
 
   const update: EcsUpdate = { ...args, certificates, gate, getUserData };
   return update;
 }
 
-/** Servers without an instance and those in gate.skip come first. */
-export function sortServers({ transport: { names }, gate }: EcsUpdate, missing: readonly string[]): string[] {
-  const first = names.filter((name) => missing.includes(name) || gate.isSkipped(name));
+/** The urgent servers and those in gate.skip come first. */
+export function sortServers({ transport: { names }, gate }: EcsUpdate, urgent: readonly string[]): string[] {
+  const first = names.filter((name) => urgent.includes(name) || gate.isSkipped(name));
   return [...first, ...names.filter((name) => !first.includes(name))];
 }
 
-export async function listMissingServers({ transport }: EcsUpdate): Promise<string[]> {
+/**
+ * Lists the servers that may need the provider before they can be healthy. Any other server's gate would wait for them:
+ * those without an instance, or else the stopped ones, or else those whose address changes.
+ */
+export async function listUrgentServers(update: EcsUpdate): Promise<string[]> {
   // If the ECS API fails, the quorum gate reports that as soon as it matters.
-  const instances = await transport.list().catch(() => []);
-  return instances.filter(({ status }) => status === "missing").map(({ name }) => name);
+  const instances = await update.transport.list().catch(() => []);
+
+  const missing = instances.filter(({ status }) => status === "missing");
+  const stopped = instances.filter(({ status }) => status === "Stopped");
+  const moving = instances.filter((instance) => hasOtherAddress(update, instance));
+  const urgent = [missing, stopped, moving].find((group) => group.length > 0) ?? [];
+  return urgent.map(({ name }) => name);
 }
 
 /** Rejects a skipped step of an upgrade or a rotation. It sends no request, so a preview can call it. */
@@ -79,25 +94,38 @@ export async function updateServer(
   // Certificates from a new CA must wait until all nodes trust it. Each server then gets its own in its turn, below.
   if (!changesSigningCa(oldTags, getRolloutTarget(settings))) await runStep(update, steps.renewCertificates);
 
+  // This server's gate cannot pass while another is broken.
+  if (!gate.isSkipped(server)) await repairSkippedServers(update, update.transport.names);
+
   const change = stoppingInputs.length > 0 ? stoppingInputs.join(", ") : "configuration";
   const passGate = () => prepareToStopInstance(update, server, oldTags, change);
-  let mode: ApplyMode = "reload";
+  const { "consul-version": deployedVersion } = oldTags;
+  // The gate would repair such a server and wait for it, but the fix may be the provider's change, such as an image.
+  const isDown = effect === "stop" && !gate.isSkipped(server) && (await isServerDown(update, server));
+
   if (effect === "reload") {
     await prepareRotation(update, oldTags, server);
+  } else if (isDown) {
+    log.info(`${server}: Consul is not running, so the instance is safe to stop`);
+    await snapshotBeforeRepair(update, server, deployedVersion);
   } else {
     await passGate();
-    const upgrade = { deployedVersion: oldTags["consul-version"], directory: serverSnapshotDirs.ecs };
+    const upgrade = { deployedVersion, directory: serverSnapshotDirs.ecs };
     const tookSnapshot = await runStep(update, steps.takeUpgradeSnapshot, upgrade);
     if (tookSnapshot) await passGate();
-    mode = upgrade.deployedVersion === settings.version ? "restart" : "upgrade";
   }
 
-  try {
-    await runStep(update, steps.configureInstance, server, userData, mode, passGate);
-    if (effect !== "stop") return;
+  const restartMode = deployedVersion === settings.version ? "restart" : "upgrade";
+  const mode = effect === "reload" ? "reload" : restartMode;
+  // Consul cannot bind to an address that the instance does not have yet.
+  const appliesAtBoot = isDown || stoppingInputs.includes("privateIp");
 
-    log.progress(`${server}: stopping the instance`);
-    if (diff.providerWillStart) await runStep(update, steps.stopInstance, server);
+  try {
+    if (!appliesAtBoot) await runStep(update, steps.configureInstance, server, userData, mode, passGate);
+    else if (!isDown) await runStep(update, steps.validateUserData, server, userData);
+
+    const mustStop = appliesAtBoot || (effect === "stop" && diff.providerWillStart);
+    if (mustStop) await runStep(update, steps.stopInstance, server, userData);
   } catch (error) {
     // A server in gate.skip must not hold up the rollout. Later runs check its configuration again.
     if (!gate.isSkipped(server)) throw error;
@@ -154,21 +182,37 @@ export async function convergeServers(
   }
 
   await repairManagementToken(update);
+  await repairSkippedServers(update, updatedServers);
 
   // Even a run without changes replaces expiring certificates, unless --target excluded servers: those may not trust
   // a new CA yet.
   const renewal = excluded.length === 0 ? runStep(update, steps.renewCertificates) : undefined;
   const [outdated] = await Promise.all([settleCluster(update, userData, []), renewal]);
-  const drifted = outdated.filter((name) => updatedServers.includes(name));
-  if (drifted.length === 0) return;
 
-  await update.certificates.waitUntilValid();
-  for (const server of drifted) {
-    const desired = userData[names.indexOf(server)];
-    const passGate = () => prepareToStopInstance(update, server, {}, "configuration");
-    if (desired) await runStep(update, steps.configureInstance, server, desired, "reload", passGate);
+  const servers = updatedServers.flatMap((name) => {
+    const desired = userData[names.indexOf(name)];
+    return desired && !gate.isSkipped(name) ? [{ name, desired }] : [];
+  });
+
+  const drifted = servers.filter(({ name }) => outdated.includes(name));
+  if (drifted.length > 0) {
+    await update.certificates.waitUntilValid();
+    for (const { name, desired } of drifted) {
+      const passGate = () => prepareToStopInstance(update, name, {}, "configuration");
+      await runStep(update, steps.configureInstance, name, desired, "reload", passGate);
+    }
+    await settleCluster(update, userData, updatedServers);
   }
-  await settleCluster(update, userData, updatedServers);
+
+  await Promise.all(servers.map(({ name, desired }) => runStep(update, steps.restoreUserData, name, desired)));
+}
+
+/** Those in gate.skip come first, so the provider has already made any change to their instances. */
+async function repairSkippedServers(update: EcsUpdate, candidates: readonly string[]): Promise<void> {
+  for (const name of candidates.filter((candidate) => update.gate.isSkipped(candidate))) {
+    const passGate = () => prepareToStopInstance(update, name, {}, "configuration");
+    await runOnce(update, `repair ${name}`, () => repairSkippedServer(update, name, passGate));
+  }
 }
 
 /**

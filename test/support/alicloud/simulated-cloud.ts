@@ -45,6 +45,8 @@ export abstract class SimulatedCloud implements Cloud {
   /** The status of each instance with an unfinished power action. */
   private readonly transitions = new Map<string, InstanceStatus>();
 
+  private readonly userDataById = new Map<string, string>();
+
   protected abstract listInstances(): SimulatedInstance[] | Promise<SimulatedInstance[]>;
   protected abstract execute(instance: SimulatedInstance, job: Job): InvocationResult | Promise<InvocationResult>;
   protected abstract setUserData(instance: SimulatedInstance, userData: string): void;
@@ -52,6 +54,11 @@ export abstract class SimulatedCloud implements Cloud {
 
   protected isAgentOnline({ status }: SimulatedInstance): boolean {
     return status === "Running";
+  }
+
+  /** Undefined while the instance has the user data that it was created with. */
+  protected getUserData({ id }: SimulatedInstance): string | undefined {
+    return this.userDataById.get(id);
   }
 
   readonly handlers: InstanceHandlers = {
@@ -62,8 +69,14 @@ export abstract class SimulatedCloud implements Cloud {
     "ecs:RunCommand": (params, caller) => this.runCommand(params, caller),
     "ecs:DescribeInvocationResults": (params) => Promise.resolve(this.describeResults(params)),
     "ecs:ModifyInstanceAttribute": async ({ InstanceId, UserData }) => {
-      this.setUserData(await this.getInstance(InstanceId), decode(UserData));
+      const instance = await this.getInstance(InstanceId);
+      this.setUserData(instance, decode(UserData));
+      this.userDataById.set(instance.id, decode(UserData));
       return {};
+    },
+    "ecs:DescribeUserData": async ({ InstanceId }) => {
+      const text = this.getUserData(await this.getInstance(InstanceId)) ?? "";
+      return { InstanceId, UserData: Buffer.from(text).toString("base64") };
     },
     "ecs:StopInstance": (params, caller) => this.changePower("stop", params, caller),
     "ecs:StartInstance": (params, caller) => this.changePower("start", params, caller),
@@ -80,6 +93,10 @@ export abstract class SimulatedCloud implements Cloud {
 
   storeUserData(id: string, userData: string): Promise<void> {
     return this.connect().storeUserData(id, userData);
+  }
+
+  async readUserData(id: string): Promise<string | undefined> {
+    return this.connect().readUserData?.(id);
   }
 
   power(id: string, action: PowerAction): Promise<void> {

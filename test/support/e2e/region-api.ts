@@ -86,6 +86,8 @@ export class RegionApi {
 
 class LaunchingCloud extends MachineCloud {
   private readonly launches = new Map<string, Promise<void>>();
+  /** The record that each instance's machine corresponds to. */
+  private readonly applied = new Map<string, FakeInstance>();
 
   constructor(
     private readonly regionFile: string,
@@ -98,9 +100,13 @@ class LaunchingCloud extends MachineCloud {
 
   protected override async listInstances(): Promise<SimulatedInstance[]> {
     for (const [id, record] of Object.entries(readRegion(this.regionFile).instances)) {
-      if (record.disks.length === 0 || this.launches.has(id)) continue;
+      const previous = this.applied.get(id);
+      if (record.disks.length === 0 || (previous && previous.providerStarts === record.providerStarts)) continue;
 
-      const launching = this.launch(record).then((machine) => this.addInstance(id, machine));
+      this.applied.set(id, record);
+      const launching = previous
+        ? this.restart(id, { address: record.address, hasNewImage: previous.imageChanges !== record.imageChanges })
+        : this.launch(record).then((machine) => this.addInstance(id, machine));
       this.launches.set(id, launching);
     }
     await Promise.all(this.launches.values());

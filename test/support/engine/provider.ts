@@ -40,7 +40,7 @@ const immutableInputs: Readonly<Record<string, readonly string[]>> = {
 };
 const identityInputs = ["metadata.name", "metadata.namespace"];
 /** Inputs that the real provider stops an instance to change. */
-const inputsRequiringStop = ["userData", "instanceType", "imageId", "hostName", "privateIp"];
+const inputsRequiringStop = ["userData", "instanceType", "imageId", "hostName", "privateIp", "keyName"];
 
 type Inputs = Readonly<Record<string, unknown>>;
 
@@ -242,13 +242,23 @@ function updateInstance(regionFile: string, id: string, keys: readonly string[],
     throw new Error("ErrorCode: Throttling");
   }
 
-  updateRegion(regionFile, ({ instances, log }) => {
+  updateRegion(regionFile, ({ instances, log, unavailable = [] }) => {
     const instance = instances[id];
     if (!instance) return;
+
+    // The instance stays as it is, which is stopped if the update hook has run.
+    const isUnavailable = (key: "instanceType" | "privateIp") =>
+      keys.includes(key) && unavailable.includes(inputs[key]);
+    if (isUnavailable("instanceType")) throw new Error("ErrorCode: OperationDenied.NoStock");
+    if (isUnavailable("privateIp")) throw new Error("ErrorCode: InvalidPrivateIpAddress.Duplicated");
+
     log.push(`${instance.name}: provider updated ${keys.join(", ")}`);
     if (keys.some((key) => inputsRequiringStop.includes(key))) {
       log.push(`${instance.name}: provider ${instance.status === "Running" ? "stopped and started" : "started"}`);
       instance.status = "Running";
+      instance.address = inputs.privateIp;
+      instance.providerStarts = (instance.providerStarts ?? 0) + 1;
+      if (keys.includes("imageId")) instance.imageChanges = (instance.imageChanges ?? 0) + 1;
     }
     if (keys.includes("instanceChargeType")) instance.paidUntil = getPaidUntil(inputs);
     instance.tags = inputs.tags;

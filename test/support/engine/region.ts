@@ -20,7 +20,7 @@ import { Job, SimulatedCloud } from "../alicloud/simulated-cloud";
 
 export interface FakeInstance {
   readonly name: string;
-  readonly address: string;
+  address: string;
   status: "Running" | "Stopped";
   tags: Record<string, string>;
   /** The digest of the configuration that Consul is running. */
@@ -34,6 +34,11 @@ export interface FakeInstance {
   readonly userData?: string;
   readonly roleName?: string | undefined;
   disks: string[];
+  /** The user data that has replaced it, as text. */
+  storedUserData?: string;
+  /** How often the provider has started the instance after a change, and how often that was a new image. */
+  providerStarts?: number;
+  imageChanges?: number;
   /** Set for a subscription instance. */
   paidUntil?: string;
 }
@@ -47,7 +52,7 @@ export interface Region {
   clusterId?: string;
   /** What a script that only reads prints on every instance. */
   scriptOutputs?: Record<string, string>;
-  /** Images and instance types that the region no longer offers. */
+  /** Images and instance types that the region no longer offers, and addresses that something else uses. */
   unavailable?: string[];
   /** Fails the provider's next update of an instance. */
   throttlesNextUpdate?: boolean;
@@ -131,8 +136,15 @@ export class RegionCloud extends SimulatedCloud {
     return reportSimulatedResult(updateRegion(this.file, (region) => simulateCommand(region, id, command)));
   }
 
-  protected setUserData({ name }: SimulatedInstance): void {
-    updateRegion(this.file, ({ log }) => log.push(`${name}: user data stored`));
+  protected override getUserData({ id }: SimulatedInstance): string | undefined {
+    return readRegion(this.file).instances[id]?.storedUserData;
+  }
+
+  protected setUserData({ id, name }: SimulatedInstance, storedUserData: string): void {
+    updateRegion(this.file, ({ instances, log }) => {
+      Object.assign(instances[id] ?? {}, { storedUserData });
+      log.push(`${name}: user data stored`);
+    });
   }
 
   protected setPower({ id, name }: SimulatedInstance, action: PowerAction): Promise<void> {

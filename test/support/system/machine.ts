@@ -135,6 +135,8 @@ export interface Machine extends Shell {
    * the host.
    */
   powerOff(): Promise<void>;
+  /** Like ModifyInstanceVpcAttribute, within the vSwitch. The machine must be stopped. */
+  setAddress(address: string): Promise<void>;
   /** Unplugs or plugs in the network cable. Without it, a stopped machine's address still refuses connections. */
   setConnected(connected: boolean): Promise<void>;
   /** Like ReplaceSystemDisk: keeps the instance ID, address and data disks. The machine must be stopped. */
@@ -556,6 +558,9 @@ async function createMachine(
   const write = (path: string, text: string, mode = 0o644): Promise<void> =>
     writeFile(`${sandbox.root}${home}/${path}`, text, { mode });
 
+  const writeDhcpHost = (): Promise<void> =>
+    writeFile(`${sandbox.root}${sandbox.directory}/dhcp/${name}`, `${metadata.mac},${metadata.address},infinite\n`);
+
   const createSystemDisk = async (release: DebianRelease): Promise<void> => {
     const base = await getRootfs(release, sandbox.progress);
     await sandbox.runInSandbox(
@@ -718,6 +723,13 @@ async function createMachine(
       if (init) process.kill(init, "SIGKILL");
       if (!(await waitForExit(30))) throw new Error(`${name} is still running after SIGKILL`);
     },
+    async setAddress(newAddress) {
+      Object.assign(machine, { address: newAddress });
+      metadata.address = newAddress;
+      await writeDhcpHost();
+      // Only a signal makes dnsmasq forget the old address. The sandbox has its own processes.
+      await sandbox.runInSandbox("pkill -HUP -x dnsmasq");
+    },
     async setConnected(connected) {
       await sandbox.runInSandbox(`ip link set ${bridgePort} ${connected ? "up" : "down"}`);
     },
@@ -758,7 +770,7 @@ async function createMachine(
     bridge,
     metadata.mac,
   );
-  await writeFile(`${sandbox.root}${sandbox.directory}/dhcp/${name}`, `${metadata.mac},${address},infinite\n`);
+  await writeDhcpHost();
   await writeDisks();
   if (options.disk) await machine.attach(options.disk);
   return machine;

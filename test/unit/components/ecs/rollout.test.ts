@@ -275,6 +275,9 @@ async function setMocks({ preview }: { preview: boolean }): Promise<void> {
 
 const restartSteps = (server: string) => [`store on ${server}`, `restart ${server}`];
 const reloadSteps = (server: string) => [`store on ${server}`, `reload ${server}`];
+const stopSteps = (server: string) => [`store on ${server}`, `stop ${server}`];
+/** Whether the server itself is down, and then the gate. */
+const probesBeforeStop = ["probe consul-1", "probe consul-2 consul-3"];
 const probeAll = "probe consul-1 consul-2 consul-3";
 
 describe("EcsRollout", () => {
@@ -378,7 +381,7 @@ describe("EcsRollout", () => {
     it("applies the configuration even if another change stops the instance", async () => {
       await update(createRollout(), "consul-1", {}, { imageId: "m-2" });
 
-      deepEqual(cloud.log, ["probe consul-2 consul-3", ...restartSteps("consul-1")]);
+      deepEqual(cloud.log, [...probesBeforeStop, ...restartSteps("consul-1")]);
     });
 
     it("ignores the defaults that a refresh adds to the old inputs", async () => {
@@ -407,7 +410,6 @@ describe("EcsRollout", () => {
       for (const change of [
         { imageId: "m-2" },
         { instanceType: "b" },
-        { privateIp: "b" },
         { vswitchId: "b" },
         { hostName: "b" },
         { keyName: "b" },
@@ -415,7 +417,7 @@ describe("EcsRollout", () => {
       ]) {
         cloud.clearLog();
         await update(createRollout(), "consul-1", { tags: desiredTags }, change);
-        deepEqual(cloud.log, ["probe consul-2 consul-3", ...restartSteps("consul-1")], JSON.stringify(change));
+        deepEqual(cloud.log, [...probesBeforeStop, ...restartSteps("consul-1")], JSON.stringify(change));
       }
     });
 
@@ -431,12 +433,33 @@ describe("EcsRollout", () => {
             newInputs: { ...inputs, ...change },
           });
 
-      for (const input of ["imageId", "instanceType", "privateIp", "vswitchId"]) {
+      for (const input of ["imageId", "instanceType", "vswitchId"]) {
         it(`stops the instance for a new ${input} itself, to keep its capacity`, async () => {
           await updateFrom({}, { [input]: "b" });
-          deepEqual(cloud.log, ["probe consul-2 consul-3", ...restartSteps("consul-1"), "stop consul-1"]);
+          deepEqual(cloud.log, [...probesBeforeStop, ...restartSteps("consul-1"), ...stopSteps("consul-1")]);
         });
       }
+
+      it("only validates the configuration for a new address, which takes effect at the boot", async () => {
+        await updateFrom({}, { privateIp: "b" });
+
+        const validation = ["install 1.22.3 on consul-1", "validate consul-1"];
+        deepEqual(cloud.log, [...probesBeforeStop, ...validation, ...stopSteps("consul-1")]);
+      });
+
+      it("neither stores nor stops anything if the configuration for a new address is invalid", async () => {
+        cloud.applyResults = [{ problem: "the new Consul configuration is invalid", ran: true }];
+
+        await rejects(updateFrom({}, { privateIp: "b" }), /configuration is invalid/);
+        deepEqual([...cloud.filterLog("store"), ...cloud.powerActions], []);
+      });
+
+      it("stores the user data for a new address after the stop, if ECS requires that", async () => {
+        cloud.mustBeStopped = true;
+
+        await updateFrom({}, { privateIp: "b" });
+        deepEqual(cloud.log.slice(-3), [...stopSteps("consul-1"), "store on consul-1"]);
+      });
 
       it("does not stop an instance that the provider would not start", async () => {
         await updateFrom({}, { keyName: "b" });
@@ -618,7 +641,7 @@ describe("EcsRollout", () => {
       };
       cloud.probe = (name) => {
         const samples = createSamples(name, cloud.leader);
-        if (cloud.log.includes(`restart ${server}`)) return samples;
+        if (cloud.log.includes(`reload ${server}`)) return samples;
         if (name === server) return [{ ...withoutConsul, unit }];
 
         for (const member of samples.flatMap(({ members }) => members ?? [])) {
@@ -641,7 +664,7 @@ describe("EcsRollout", () => {
       await update(createRolloutWithHooks(), "consul-2");
 
       const probe = "probe consul-1 consul-3";
-      deepEqual(cloud.log, [probe, ...restartSteps("consul-1"), probe, ...restartSteps("consul-2")]);
+      deepEqual(cloud.log, [probe, ...reloadSteps("consul-1"), probe, ...restartSteps("consul-2")]);
       match(messages.join("\n"), /consul-1 \(i-consul-1\) booted without running its user data/);
     });
 
@@ -650,7 +673,7 @@ describe("EcsRollout", () => {
 
       await converge(createRolloutWithHooks());
 
-      deepEqual(cloud.log, [probeAll, ...restartSteps("consul-3"), probeAll]);
+      deepEqual(cloud.log, [probeAll, ...reloadSteps("consul-3"), probeAll]);
     });
 
     it("repairs it if it is the server to update", async () => {
@@ -658,7 +681,7 @@ describe("EcsRollout", () => {
 
       await update(createRolloutWithHooks(), "consul-1");
 
-      deepEqual(cloud.log.slice(0, 4), ["probe consul-2 consul-3", "probe consul-1", ...restartSteps("consul-1")]);
+      deepEqual(cloud.log.slice(0, 4), ["probe consul-2 consul-3", "probe consul-1", ...reloadSteps("consul-1")]);
     });
 
     it("blocks the next server if the repair fails", async () => {
@@ -872,8 +895,13 @@ describe("EcsRollout", () => {
           ok(pulumi.RunError.isInstance(error));
           match(
             error.message,
-            /^cannot update consul-1 \(configuration\), timed out after 0 minutes:\n( {2}.*\n)+Fix this and run `pulumi up` again to resume\.\nIf this update is meant to repair consul-1, add it to consul:gate.skip to bypass the health checks\.\nSee docs\/runbooks\/rollout-blocked\.md$/,
+            /^cannot update consul-1 \(configuration\), timed out after 0 minutes:\n( {2}.*\n)+Fix this and run `pulumi up` again to resume\.\n.*\nSee docs\/runbooks\/rollout-blocked\.md$/,
           );
+          // Skipping the healthy candidate would not help with a peer's fault.
+          const hint = condition.includes("ECS API")
+            ? /meant to repair consul-1, add it/
+            : /To repair a server that runs/;
+          match(error.message, hint);
           match(error.message, expected);
           return true;
         });
@@ -881,7 +909,7 @@ describe("EcsRollout", () => {
       });
     }
 
-    it("fails immediately, without probing, if any instance is stopped, including the one to update", async () => {
+    it("fails immediately, and changes nothing, if any instance is stopped, including the one to update", async () => {
       for (const [stopped, candidate] of [
         ["consul-2", "consul-1"],
         ["consul-1", "consul-1"],
@@ -896,7 +924,7 @@ describe("EcsRollout", () => {
         );
       }
 
-      deepEqual(cloud.log, []);
+      deepEqual(cloud.filterLog("probe"), cloud.log);
     });
 
     it("probes the remaining peers if an instance is missing: only they know whether it ever existed", async () => {
@@ -1331,7 +1359,7 @@ describe("EcsRollout", () => {
       cloud.status = { "consul-2": "Stopped" };
       await rejects(
         converge(createRollout()),
-        /^Error: not all servers are healthy:\n {2}consul-2 \(i-consul-2\) is Stopped.*\nFix this and run `pulumi up` again to resume\.\nIf a server will be down for a long time, add it to consul:gate.skip to continue without it\.\nSee docs\/runbooks\/rollout-blocked\.md$/,
+        /^Error: not all servers are healthy:\n {2}consul-2 \(i-consul-2\) is Stopped.*\nFix this and run `pulumi up` again to resume\.\nTo repair a server that runs but is unhealthy, or to continue without one, add it to consul:gate.skip\.\nSee docs\/runbooks\/rollout-blocked\.md$/,
       );
 
       cloud.status = {};
