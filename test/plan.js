@@ -26,7 +26,7 @@ const { join } = require("path");
 const core = {
   "the first deployment": ["e2e/first-deployment", "system/disk", "system/machine-programs", "program/user-data-size"],
   "the upgrade from the previous release": ["engine/upgrade"],
-  "a rolling change": ["engine/ecs-servers", "system/machine-changes"],
+  "a rolling change and its revert": ["engine/ecs-servers", "system/machine-changes", "system/machine-revert"],
   "discovery during faults and a rollout": ["e2e/two-stacks", "unit/lib/controller/runtime/controller"],
   "restore and recovery": ["local/snapshot-restore", "local/recover"],
   rotation: ["local/rotate"],
@@ -71,10 +71,12 @@ const table = {
   "e2e/existing-servers": { tier: "release" },
 
   "system/agent-rollout-large": { tier: "full", needs: ["kubernetes"], alone: true },
+  "system/machine-change-walk": { tier: "release", needs: ["machines", "pulumi"] },
   "system/machine-day-two": { tier: "release", needs: ["machines", "pulumi"] },
   "system/alert-timelines": { tier: "full", needs: ["packaged-promtool"] },
   "system/machine-monitoring": { tier: "release", needs: ["machines"] },
   "system/machine-changes": { tier: "release", needs: ["machines"] },
+  "system/machine-revert": { tier: "release", needs: ["machines", "pulumi"] },
   "system/machines": { tier: "release", needs: ["machines"] },
   "system/machine-restore": { tier: "release", needs: ["machines"] },
   "system/quorum-lost": { tier: "release", needs: ["machines", "pulumi"] },

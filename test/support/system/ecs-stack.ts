@@ -24,6 +24,7 @@ import { createNetwork, Machine, Network } from "./machine";
 
 export interface EcsStack {
   readonly project: Project;
+  readonly network: Network;
   getMachine(server: string): Machine;
   /** Deletes a server's instance and its data disk, without Pulumi. */
   deleteServer(server: string): Promise<void>;
@@ -36,6 +37,13 @@ const deletionDelayMs = 3000;
 
 /** Requires Pulumi and test machines. */
 export async function deployEcsStack(defer: Defer): Promise<EcsStack> {
+  const stack = await createEcsStack(defer);
+  await stack.project.expectSuccess(stack.project.up);
+  return stack;
+}
+
+/** Like `deployEcsStack`, without the first update. */
+export async function createEcsStack(defer: Defer): Promise<EcsStack> {
   const network = await createNetwork({ vswitches: serverPlacements.map(({ vswitchCidr }) => vswitchCidr) });
   defer(() => network.destroy());
   const project = new Project("prod", { PULUMI_SKIP_CONFIRMATIONS: "true" });
@@ -51,7 +59,7 @@ export async function deployEcsStack(defer: Defer): Promise<EcsStack> {
   enableCli(project.workDir);
   for (const name of listStackNames(project.workDir)) rmSync(join(project.workDir, `Pulumi.${name}.yaml`));
   writeFileSync(project.stackFile, stringify({ config: await buildConfig(network) }));
-  await project.expectSuccess(`pulumi stack init prod --no-select && ${project.up}`);
+  await project.expectSuccess("pulumi stack init prod --no-select");
 
   function findServer(server: string) {
     const instances = Object.entries(readRegion(project.regionFile).instances);
@@ -64,6 +72,7 @@ export async function deployEcsStack(defer: Defer): Promise<EcsStack> {
 
   return {
     project,
+    network,
     getMachine: (server) => findServer(server).machine,
     async deleteServer(server) {
       const { instanceId, diskId } = findServer(server);
