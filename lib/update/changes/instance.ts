@@ -26,6 +26,9 @@ const transientProblems = /ACL not found|the upload is incomplete/;
 /** The quorum gate repeats a repair that has failed for any other reason. */
 const finalProblems = /configuration is invalid|stopped for a recovery/;
 
+/** Cloud Assistant's status, or the timeout that each command has on the instance. */
+const commandTimeout = /status Timeout|the command timed out|killed after its timeout/;
+
 const appliedMessages: Readonly<Record<Exclude<ApplyResult, "restart needed">, string>> = {
   reloaded: "Consul reloaded its configuration",
   restarted: "Consul restarted with the new configuration",
@@ -291,7 +294,7 @@ function getUnreachableHint({ id, name }: Host, problem: string): string {
   const hint =
     `Start or reboot the instance (${formatRebootCommand(id)}) and run \`pulumi up\` again, ` +
     `or add ${name} to consul:gate.skip to have it rebooted with the new user data`;
-  return problem.includes("Timeout") ? `Check that ${serverConnectivityHint}. ${hint}` : hint;
+  return commandTimeout.test(problem) ? `Check that ${serverConnectivityHint}. ${hint}` : hint;
 }
 
 function formatStartCommand(id: string): string {

@@ -11,7 +11,8 @@ import {
 import { EcsRollout } from "../../../../components/ecs/rollout";
 import { getRun } from "../../../../components/pulumi/run";
 import { assistantOfflineMessage, MustBeStoppedError } from "../../../../lib/alicloud/cloud";
-import { certificateDates, Command, renderInstanceCommand } from "../../../../lib/consul/commands";
+import { Invoke, runCommand } from "../../../../lib/alicloud/cloud-assistant";
+import { certificateDates, Command, growFileSystem, renderInstanceCommand } from "../../../../lib/consul/commands";
 import { getConfigTags } from "../../../../lib/instance/tags";
 import { checkQuorum, Sample, sampling } from "../../../../lib/consul/quorum";
 import { createEcsTransport } from "../../../../lib/alicloud/ecs-transport";
@@ -580,6 +581,20 @@ describe("EcsRollout", () => {
       );
       deepEqual(cloud.powerActions, []);
     });
+
+    for (const exitCode of [124, 137]) {
+      it(`suggests checking the servers' connectivity if \`timeout\` ends a command with ${exitCode}`, async () => {
+        const invoke: Invoke = () =>
+          Promise.resolve(new Map([["i-1", { InvocationStatus: "Failed", ExitCode: exitCode }]]));
+        const results = await runCommand(invoke, ["i-1"], growFileSystem(100), 60);
+        cloud.applyResults = [...results.values()];
+
+        await rejects(
+          update(createRollout(noWait), "consul-1", needsReload),
+          /Check that the servers can reach each other/,
+        );
+      });
+    }
 
     it("reboots an unreachable instance if gate.skip lists its server", async () => {
       cloud.applyResults = [assistantOffline];
