@@ -36,7 +36,7 @@ export function printReport(report: Report, { options, write }: Invocation<unkno
 export function getExitCode({ findings, tolerated = [], interruptedBy }: Omit<Report, "json" | "formatText">): number {
   if (interruptedBy !== undefined) return 128 + constants.signals[interruptedBy];
 
-  const counted = findings.filter(({ status }) => !tolerated.includes(status));
+  const counted = findings.filter(({ status, advisory }) => !advisory && !tolerated.includes(status));
   if (hasFailure(counted)) return 1;
   return counted.some(({ status }) => status === "unknown") ? 3 : 0;
 }

@@ -17,6 +17,8 @@ export interface Finding {
   readonly docs?: string;
   /** The missing permission, if that is why the status is `unknown`. */
   readonly permission?: string;
+  /** Set for an `unknown` that does not affect the exit code. */
+  readonly advisory?: true;
 }
 
 /** A finding of a named check. A check that finds several problems has one for each, with the same ID. */

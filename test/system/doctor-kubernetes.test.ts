@@ -1,10 +1,13 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
-import { readFileSync } from "fs";
+import { readFileSync, writeFileSync } from "fs";
+import { join } from "path";
 import { Check } from "../../cli/report/finding";
 import { checkKubernetes, kubernetesCheckIds } from "../../cli/commands/doctor/kubernetes";
 import { runFixture } from "../../cli/offline/fixtures";
 import { connectToApi } from "../../lib/kubernetes/api";
 import { loadSettings } from "../../settings";
+import { readProjectFile } from "../support/project/project-files";
+import { createTempDir } from "../support/runner/temp-dir";
 import { useCleanups } from "../support/runner/cleanup";
 import { disableAddOns, editConfigBlock } from "../support/program/edit";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
@@ -20,7 +23,17 @@ async function runStack(stack: string, blocks: Record<string, object> = {}): Pro
       editConfigBlock(config, key, (block) => Object.assign(block, values));
     }
   });
-  return { settings: loadSettings(), resources };
+  return { settings: loadSettings(), resources, directory: createProjectForTestNodes() };
+}
+
+/** The example's servers admit another network than that of the test nodes. */
+function createProjectForTestNodes(): string {
+  const directory = createTempDir();
+  const servers = readProjectFile("Pulumi.prod-servers.yaml").replace("nodes: [10.18.0.0/16]", "nodes: [10.16.0.0/16]");
+
+  writeFileSync(join(directory, "Pulumi.yaml"), "name: consul\nruntime: nodejs\n");
+  writeFileSync(join(directory, "Pulumi.prod-servers.yaml"), servers);
+  return directory;
 }
 
 function build(apiVersion: string, kind: string, path: string, fields: object = {}, labels = {}): Manifest {
@@ -165,6 +178,11 @@ describe("doctor's Kubernetes checks, on a real API server", function () {
     equal(await getStatus(), "fail");
   });
 
+  it("reports nodes that the servers' stack does not admit", async () => {
+    const checks = await expectProblems(["fail node-addresses"], { ...target, directory: undefined });
+    match(getMessages(checks, "node-addresses"), /^(\d+) of \1 nodes cannot reach the servers: 10\.16\./);
+  });
+
   it("checks the StorageClass and the PriorityClass", async () => {
     const stack = await runStack("dev", { agents: { priorityClassName: "high" } });
     await expectProblems(["fail priority-class", "fail storage-class"], stack);
@@ -184,6 +202,7 @@ describe("doctor's Kubernetes checks, on a real API server", function () {
     deepEqual(listIds("unknown"), [
       "consul-namespace",
       "host-ports",
+      "node-addresses",
       "app-namespaces",
       "coredns-import",
       "dns-address",

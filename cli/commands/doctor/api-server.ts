@@ -34,7 +34,7 @@ export async function checkApiServer(
   const ids = pull ? [...kubernetesCheckIds, imagePullCheckId] : kubernetesCheckIds;
   if (ids.every((id) => skip.includes(id))) return [];
 
-  const { settings, unusable, cloud, hasExternalSettings } = target;
+  const { settings, unusable, cloud, hasExternalSettings, directory } = target;
   try {
     if (settings === undefined) throw createBlockedError("settings");
     requireSettings(target, "cluster");
@@ -50,7 +50,7 @@ export async function checkApiServer(
       explainNoAccess,
     );
     const resources = await listResources(stack, settings);
-    const checks = await checkKubernetes({ settings, unusable, resources, hasExternalSettings }, access);
+    const checks = await checkKubernetes({ settings, unusable, resources, hasExternalSettings, directory }, access);
     if (!pull) return checks;
 
     const pulls = await attempt(async () => {

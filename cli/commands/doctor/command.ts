@@ -21,7 +21,7 @@ const examples = formatExamples(
     "consul-alicloud doctor prod --skip dry-run --skip kubernetes-permissions   # with read-only credentials",
   ],
   "Exit code: 0 if no check failed or is unknown, 1 if one failed, 2 if the stack file could not be read, " +
-    "3 if none failed but one is unknown.",
+    "3 if none failed but one is unknown. An advisory result, such as an unreachable mirror, does not count.",
 );
 
 /** From here on, Ctrl-C no longer ends the process at once. */

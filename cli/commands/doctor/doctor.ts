@@ -1,12 +1,14 @@
 import { UsageError } from "../../framework/command";
 import { checkImageTags, imageTagCheckId } from "./checks/image-tag";
+import { releaseCheck } from "./checks/release";
 import { checkPlaceholders, checkSettings, findPlaceholders } from "./checks/settings";
 import { checkCloud, cloudCheckIds } from "./cloud";
 import { checkApiServer } from "./api-server";
-import { attempt, createBlockedError, reportBlocked, withId } from "./findings";
+import { attempt, createBlockedError, reportBlocked, tolerateUnknown, withId } from "./findings";
 import { imagePullCheckId } from "./image-pull/check";
 import type { PullOptions } from "./image-pull/wait";
 import { kubernetesCheckIds } from "./kubernetes";
+import { nodeAddressesCheckId } from "./kubernetes-node-addresses";
 import { createResult, DoctorResult } from "./report";
 import type { PlannedStack } from "./target";
 
@@ -28,6 +30,9 @@ export const checkIds: readonly string[] = [
   imageTagCheckId,
   imagePullCheckId,
 ];
+
+/** If one of these is unknown, for whatever reason, the exit code stays as it is. */
+const advisoryCheckIds: readonly string[] = [releaseCheck.id, nodeAddressesCheckId, imageTagCheckId];
 
 export function validateCheckIds(ids: readonly string[]): void {
   const unknownId = ids.find((id) => !checkIds.includes(id));
@@ -67,7 +72,9 @@ export async function runDoctor(
     ...cloud.checks,
     ...kubernetes,
     ...withId(imageTagCheckId, imageTags),
-  ].filter(({ id }) => !skip.includes(id));
+  ]
+    .filter(({ id }) => !skip.includes(id))
+    .map((check) => (advisoryCheckIds.includes(check.id) ? tolerateUnknown(check) : check));
 
   const { monthlyCost } = cloud;
   const result = createResult({ stack, checks, skip, allowUnknown, monthlyCost, secrets: target.secrets });

@@ -40,6 +40,11 @@ export async function attemptEach<Item>(
   return findings.flat();
 }
 
+/** For what a deployment does not need from this machine or its credentials, so that a pipeline without it passes. */
+export function tolerateUnknown<T extends Finding>(finding: T): T {
+  return finding.status === "unknown" ? { ...finding, advisory: true } : finding;
+}
+
 function describeError(error: unknown): Finding {
   if (error instanceof BlockedError) return unknown(`not checked: ${error.message}`, error.fix);
   if (error instanceof CredentialsError) {

@@ -10,7 +10,8 @@ import type { PlannedStack } from "./target";
 export interface KubernetesContext extends MirrorUser {
   readonly api: KubernetesApi;
   readonly settings: PlainSettings;
-  readonly unusable?: PlannedStack["unusable"] | undefined;
+  readonly unusable?: PlannedStack["unusable"];
+  readonly directory?: PlannedStack["directory"];
   readonly cluster: NonNullable<PlainSettings["cluster"]>;
   readonly objects: readonly PlannedObject[];
 }

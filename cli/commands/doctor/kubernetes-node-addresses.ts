@@ -4,30 +4,41 @@ import { listAgentAddresses } from "../../../lib/kubernetes/node";
 import { cidrContains } from "../../../lib/util/ip";
 import { formatAgentList } from "../../health/agents";
 import { fail, Finding, ok } from "../../report/finding";
+import { readAllowedNodeCidrs } from "./allowed-node-cidrs";
 import { requireSettings } from "./context";
 import { attempt } from "./findings";
-import { KubernetesContext, orWarning } from "./kubernetes-context";
+import { KubernetesContext, orUnknown } from "./kubernetes-context";
 
-export async function checkNodeAddresses({ api, settings, unusable }: KubernetesContext): Promise<Finding[]> {
-  const { servers, agents } = settings;
-  if (servers?.platform !== "ecs" || agents?.platform !== "kubernetes") return [];
+export const nodeAddressesCheckId = "node-addresses";
 
-  return attempt(() => {
-    if (unusable) requireSettings({ unusable }, "servers.allowedCidrs.nodes", "agents.tolerations");
+export async function checkNodeAddresses(context: KubernetesContext): Promise<Finding[]> {
+  const { api, settings, unusable } = context;
+  const { agents, serversStack } = settings;
+  if (agents?.platform !== "kubernetes") return [];
 
-    return orWarning("the nodes' addresses", async () => [
-      compareAddresses(await listAgentAddresses(api, agents.tolerations), servers.allowedCidrs.nodes),
+  return attempt(async () => {
+    const allowedCidrs = await readAllowedNodeCidrs(context);
+    if (allowedCidrs === undefined) return [];
+    if (unusable) requireSettings({ unusable }, "agents.tolerations");
+
+    return orUnknown("the nodes' addresses", async () => [
+      compareAddresses(await listAgentAddresses(api, agents.tolerations), allowedCidrs, serversStack),
     ]);
   });
 }
 
-function compareAddresses(addresses: readonly string[], allowedCidrs: readonly string[]): Finding {
+function compareAddresses(
+  addresses: readonly string[],
+  allowedCidrs: readonly string[],
+  serversStack?: string,
+): Finding {
   const blocked = addresses.filter((address) => !allowedCidrs.some((cidr) => cidrContains(cidr, address)));
   if (blocked.length === 0) return ok(`the servers admit ${addresses.length} of ${addresses.length} nodes`);
 
+  const place = serversStack === undefined ? "" : ` in ${serversStack}, and update that stack first`;
   return fail(
     `${blocked.length} of ${addresses.length} nodes cannot reach the servers: ${formatAgentList(blocked)}`,
-    "Add the CIDR blocks of their vSwitches to consul:servers.allowedCidrs.nodes. Their security group must also " +
-      "admit TCP and UDP 8301 from the servers and the other nodes",
+    `Add the CIDR blocks of their vSwitches to consul:servers.allowedCidrs.nodes${place}. Their security group must ` +
+      "also admit TCP and UDP 8301 from the servers and the other nodes",
   );
 }

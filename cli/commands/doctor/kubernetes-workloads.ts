@@ -4,8 +4,14 @@ import { formatDocsPath } from "../../../lib/util/hints";
 import { hasPodEnded, ObjectMeta, Pod, PodSpec } from "../../../lib/kubernetes/pod";
 import { cacheName, cachePort } from "../../../lib/node-cache/config";
 import { isCacheEnabled } from "../../../settings/node-cache";
-import { fail, Finding, ok, warn } from "../../report/finding";
-import { ConfigMap, discoverKinds, findObject, KubernetesContext, unique } from "./kubernetes-context";
+import { fail, Finding, hasFailure, ok, warn } from "../../report/finding";
+import { tolerateUnknown } from "./findings";
+import { ConfigMap, discoverKinds, findObject, KubernetesContext, orUnknown, unique } from "./kubernetes-context";
+
+interface PortConflict {
+  readonly owner: string;
+  readonly ports: readonly string[];
+}
 
 /** For a pod on the host network, the API server copies each `containerPort` to `hostPort`. */
 function listHostPorts({ containers, initContainers = [] }: PodSpec): string[] {
@@ -23,7 +29,7 @@ export async function checkHostPorts(context: KubernetesContext): Promise<Findin
   // The cache listens on the host network without declaring its port.
   const neededPorts = isCacheEnabled(settings) ? [...agentPorts, `${cachePort}/TCP`] : agentPorts;
   const ownName = `DaemonSet ${cluster.namespace}/${agent.name}`;
-  const conflicts: { owner: string; ports: string[] }[] = [];
+  const conflicts: PortConflict[] = [];
   let deployedAgent: Pod | undefined;
 
   for await (const pod of listObjects<Pod>(api, "/api/v1/pods")) {
@@ -35,17 +41,19 @@ export async function checkHostPorts(context: KubernetesContext): Promise<Findin
     if (ports.length > 0 && !hasPodEnded(pod) && !isOwn) conflicts.push({ owner, ports });
   }
 
-  const otherDatacenter = deployedAgent && (await findOtherDatacenter(context, deployedAgent));
-  if (otherDatacenter !== undefined) {
-    return [
-      fail(
-        `${ownName} runs the agents of the datacenter ${otherDatacenter}, not ${settings.datacenter}`,
-        `Set consul:agents in only one stack (${formatDocsPath("tutorials/first-deployment.md#share-a-kubernetes-cluster")})`,
-      ),
-    ];
-  }
+  const datacenter = await orUnknown(`the datacenter of ${ownName}`, () => checkDatacenter(context, deployedAgent));
+  if (hasFailure(datacenter)) return datacenter;
 
+  return [...describeConflicts(conflicts, neededPorts, agentPorts), ...datacenter.map(tolerateUnknown)];
+}
+
+function describeConflicts(
+  conflicts: readonly PortConflict[],
+  neededPorts: readonly string[],
+  agentPorts: readonly string[],
+): Finding[] {
   if (conflicts.length === 0) return [ok(`no other pod declares the host ports ${neededPorts.join(", ")}`)];
+
   return [...groupBy(conflicts, ({ owner }) => owner)].map(([owner, pods]) => {
     const ports = unique(pods.flatMap((pod) => pod.ports));
     const blocked = ports.some((port) => agentPorts.includes(port)) ? "no agent can start" : "the cache cannot serve";
@@ -59,19 +67,26 @@ export async function checkHostPorts(context: KubernetesContext): Promise<Findin
 }
 
 /** The agents of all stacks have the same name and labels. */
-async function findOtherDatacenter(
+async function checkDatacenter(
   { api, cluster, settings, unusable }: KubernetesContext,
-  agent: Pod,
-): Promise<string | undefined> {
+  agent: Pod | undefined,
+): Promise<Finding[]> {
   // An agent stack learns its datacenter only in an update.
-  if (settings.servers === undefined || unusable?.has("datacenter")) return undefined;
+  if (agent === undefined || settings.servers === undefined || unusable?.has("datacenter")) return [];
 
   for (const name of unique(agent.spec.volumes?.map(({ configMap }) => configMap?.name) ?? [])) {
     const configMap = await findObject<ConfigMap>(api, `/api/v1/namespaces/${cluster.namespace}/configmaps/${name}`);
     const { datacenter } = JSON.parse(configMap?.data?.["consul.json"] ?? "{}") as { datacenter?: string };
-    if (datacenter !== undefined && datacenter !== settings.datacenter) return datacenter;
+    if (datacenter === undefined || datacenter === settings.datacenter) continue;
+
+    return [
+      fail(
+        `${describeOwner(agent.metadata)} runs the agents of the datacenter ${datacenter}, not ${settings.datacenter}`,
+        `Set consul:agents in only one stack (${formatDocsPath("tutorials/first-deployment.md#share-a-kubernetes-cluster")})`,
+      ),
+    ];
   }
-  return undefined;
+  return [];
 }
 
 function describeOwner({ namespace, name, ownerReferences: [owner] = [] }: ObjectMeta): string {

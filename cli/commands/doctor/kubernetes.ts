@@ -8,7 +8,7 @@ import { KubernetesContext, orUnknown } from "./kubernetes-context";
 import { checkCorednsImport, checkDnsAddress } from "./kubernetes-dns";
 import { checkDockerHub } from "./kubernetes-docker-hub";
 import { checkConsulNamespace, checkOtherNamespaces, checkPodSecurity } from "./kubernetes-namespaces";
-import { checkNodeAddresses } from "./kubernetes-node-addresses";
+import { checkNodeAddresses, nodeAddressesCheckId } from "./kubernetes-node-addresses";
 import { listPlannedObjects } from "./kubernetes-objects";
 import { checkPermissions, isAllowed } from "./kubernetes-permissions";
 import { checkTerway } from "./kubernetes-terway";
@@ -21,7 +21,7 @@ const checks: readonly [id: string, subject: string, run: (context: KubernetesCo
   ["consul-namespace", "the namespace", checkConsulNamespace],
   ["pod-security", "Pod Security admission", checkPodSecurity],
   ["host-ports", "the host ports", checkHostPorts],
-  ["node-addresses", "the nodes' addresses", checkNodeAddresses],
+  [nodeAddressesCheckId, "the nodes' addresses", checkNodeAddresses],
   ["app-namespaces", "the other namespaces", checkOtherNamespaces],
   ["priority-class", "the PriorityClass", checkPriorityClasses],
   ["storage-class", "the StorageClass", checkStorageClass],
@@ -38,17 +38,17 @@ export const connectionCheckId = "kubernetes-api";
 
 export const kubernetesCheckIds: readonly string[] = [connectionCheckId, ...checks.map(([id]) => id)];
 
-interface CheckedStack extends Pick<KubernetesContext, "settings" | "unusable" | "hasExternalSettings"> {
+interface CheckedStack extends Pick<KubernetesContext, "settings" | "unusable" | "hasExternalSettings" | "directory"> {
   readonly resources: readonly RegisteredResource[];
 }
 
 /** Checks that a cluster can take the objects that `pulumi up` would create. Changes nothing. */
 export async function checkKubernetes(
-  { settings, unusable, resources, hasExternalSettings }: CheckedStack,
+  { resources, ...stack }: CheckedStack,
   access: ConnectOptions,
   signal?: AbortSignal,
 ): Promise<Check[]> {
-  const { cluster } = settings;
+  const { cluster } = stack.settings;
   if (cluster === undefined) return [];
 
   let api: KubernetesApi;
@@ -59,7 +59,7 @@ export async function checkKubernetes(
     return describeNoConnection(error as Error);
   }
 
-  const context = { api, settings, unusable, hasExternalSettings, cluster, objects: listPlannedObjects(resources) };
+  const context = { ...stack, api, cluster, objects: listPlannedObjects(resources) };
   const results = await Promise.all(
     checks.map(async ([id, subject, run]) => {
       const findings = await orUnknown(subject, () => run(context));

@@ -2,7 +2,7 @@ import { styleText } from "util";
 import type { Money } from "../../../lib/alicloud/account-queries";
 import { escapeControlCharacters } from "../../../lib/util/escape";
 import { formatDocsPath } from "../../../lib/util/hints";
-import type { Report } from "../../report/define-report";
+import { getExitCode, Report } from "../../report/define-report";
 import { Check, FindingStatus } from "../../report/finding";
 
 /** The output of `--json`. */
@@ -39,14 +39,15 @@ export function createResult({ stack, checks, skip, allowUnknown, monthlyCost, s
   const summary = { ok: count("ok"), warn: count("warn"), fail: count("fail"), unknown: count("unknown") };
 
   return {
-    ok: summary.fail === 0 && (summary.unknown === 0 || allowUnknown),
+    ok: getExitCode({ findings: checks, tolerated: listTolerated(allowUnknown) }) === 0,
     stack,
-    checks: checks.map(({ id, status, message, fix, permission }) => ({
+    checks: checks.map(({ id, status, message, fix, permission, advisory }) => ({
       id,
       status,
       message: clean(message),
       ...(fix === undefined ? {} : { fix: clean(fix) }),
       ...(permission === undefined ? {} : { permission }),
+      ...(advisory === undefined ? {} : { advisory }),
       docs: formatDocsPath(`reference/checks.md#${id}`),
     })),
     summary,
@@ -58,10 +59,14 @@ export function createResult({ stack, checks, skip, allowUnknown, monthlyCost, s
 export function toReport(result: DoctorResult, allowUnknown = false): Report {
   return {
     findings: result.checks,
-    tolerated: allowUnknown ? ["unknown"] : [],
+    tolerated: listTolerated(allowUnknown),
     json: result,
     formatText: (colours) => formatResult(result, colours),
   };
+}
+
+function listTolerated(allowUnknown: boolean): FindingStatus[] {
+  return allowUnknown ? ["unknown"] : [];
 }
 
 const statusColours = { ok: "green", warn: "yellow", fail: "red", unknown: "cyan" } as const;

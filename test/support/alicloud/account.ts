@@ -20,6 +20,8 @@ export interface Account {
   maxDailyCommands?: number | undefined;
   /** Defaults to the documented limit. */
   maxUserDataBytes?: number;
+  /** For user data above that limit. Defaults to the documented code. */
+  userDataErrorCode?: string;
   /** The vCPUs of instances other than those in `instances`. */
   otherVcpus: number;
   vpcs: Mutable<Vpc>[];

@@ -40,8 +40,8 @@ export function runInstances(account: Account, params: Params): never {
   require(keyPair === undefined || account.keyPairs.includes(keyPair), 404, "InvalidKeyPairName.NotFound");
   require(role === undefined || account.ramRoles.includes(role), 404, "InvalidRamRole.NotFound");
 
-  const { maxUserDataBytes = 32 * 1024 } = account;
-  require(Buffer.from(params.UserData ?? "", "base64").length <= maxUserDataBytes, 400, "InvalidUserData.SizeExceeded");
+  const { maxUserDataBytes = 32 * 1024, userDataErrorCode = "InvalidUserData.SizeExceeded" } = account;
+  require(Buffer.from(params.UserData ?? "", "base64").length <= maxUserDataBytes, 400, userDataErrorCode);
 
   const { instanceTypes = [], diskCategories = [] } = account.stock[vswitch.zone] ?? {};
   const categories = [params["SystemDisk.Category"], params["DataDisk.1.Category"]];

@@ -8,7 +8,7 @@ import { RpcParams } from "../../../../lib/alicloud/rpc";
 import { userDataLimit } from "../../../../lib/instance/boothook";
 import { fail, Finding, ok, unknown, warn } from "../../../report/finding";
 import { CloudCheck, requireSettings } from "../context";
-import { attemptEach } from "../findings";
+import { attempt, attemptEach, tolerateUnknown } from "../findings";
 import { defineServersCheck, findInstance, getDisks, Server, ServersContext } from "./servers";
 
 export const dryRunCheck: CloudCheck = {
@@ -50,16 +50,23 @@ async function checkServer(context: ServersContext, server: Server): Promise<Fin
   }
 
   const request = createRequest(context, server, groupId);
-  // The real user data holds secrets. This has its largest size.
-  const response = await sendDryRun(api, { ...request, UserData: btoa("#".repeat(userDataLimit)) });
-  if (!response.code.includes("UserData")) return [describeResponse(context, server, response)];
+  const result = describeResponse(context, server, await sendDryRun(api, request));
+  if (result.status !== "ok") return result;
+
+  const userData = await attempt(() => checkUserDataSize(api, request));
+  return [result, ...userData.map(tolerateUnknown)];
+}
+
+/** The real user data holds secrets. The filler has its largest size, so a rejection need not apply to the stack. */
+async function checkUserDataSize(api: CloudApi, request: RpcParams): Promise<Finding[]> {
+  const { code } = await sendDryRun(api, { ...request, UserData: btoa("#".repeat(userDataLimit)) });
+  if (code === "DryRunOperation") return [];
 
   return [
     warn(
-      `ECS rejects the ${userDataLimit} bytes of user data that it documents (${response.code})`,
+      `ECS rejects the ${userDataLimit} bytes of user data that it documents (${code})`,
       "The stack may need less. If `pulumi up` fails with this code, ask Alibaba Cloud's support about the limit.",
     ),
-    describeResponse(context, server, await sendDryRun(api, request)),
   ];
 }
 

@@ -20,7 +20,7 @@ import {
 import { formatCommand } from "../../../../lib/util/hints";
 import { fail, Finding, ok, unknown, warn } from "../../../report/finding";
 import { CloudCheck, requireSettings } from "../context";
-import { attempt, attemptEach, createBlockedError } from "../findings";
+import { attempt, attemptEach, createBlockedError, tolerateUnknown } from "../findings";
 import { defineServersCheck, findInstance, reportCreateProblem, Server, ServersContext } from "./servers";
 
 const forEachServer =
@@ -154,16 +154,14 @@ async function checkResize(context: ServersContext, server: Server): Promise<Fin
     if (targets.includes(instanceType)) return [ok(`ECS can change ${change}`)];
     return [fail(`ECS cannot change ${change}`, `${formatResizeFix(instanceType, targets)}.`)];
   } catch (error) {
-    return [warnIfDenied(error, `ECS can change ${change}`)];
+    if (!(error instanceof AccessDeniedError)) throw error;
+
+    // An unknown result would fail the pipelines of a role that has an earlier release's policy.
+    const { permission } = error;
+    return [
+      { ...warn(`not checked whether ECS can change ${change}`, `Allow ${permission} in a RAM policy.`), permission },
+    ];
   }
-}
-
-/** An unknown result would fail the pipelines of a role that has an earlier release's policy. */
-function warnIfDenied(error: unknown, question: string): Finding {
-  if (!(error instanceof AccessDeniedError)) throw error;
-
-  const { permission } = error;
-  return { ...warn(`not checked whether ${question}`, `Allow ${permission} in a RAM policy.`), permission };
 }
 
 /** Suggests general-purpose types of the same size and CPU architecture. */
@@ -193,21 +191,19 @@ async function checkDataDiskStock(context: ServersContext, server: Server): Prom
 }
 
 async function checkEncryption(context: ServersContext, server: Server): Promise<Finding[]> {
-  return attemptEach([checkSystemDiskEncryption, checkKeyRole], (check) => check(context, server));
+  const systemDisk = await attempt(() => checkSystemDiskEncryption(context, server));
+  const keyRole = await attempt(() => checkKeyRole(context, server));
+  return [...systemDisk, ...keyRole.map(tolerateUnknown)];
 }
 
 /** ECS does not promise that a dry run finds this. */
 async function checkKeyRole(context: ServersContext, server: Server): Promise<Finding[]> {
   if (context.shared.dataDisk.kmsKeyId === undefined || (await findInstance(context, server))) return [];
 
-  try {
-    if (await hasRole(context.api, diskEncryptionRole)) return [ok(`${diskEncryptionRole} exists`)];
+  if (await hasRole(context.api, diskEncryptionRole)) return [ok(`${diskEncryptionRole} exists`)];
 
-    const message = `ECS cannot use consul:servers.dataDisk.kmsKeyId, because ${diskEncryptionRole} does not exist`;
-    return [fail(message, `${diskEncryptionRoleFix}.`)];
-  } catch (error) {
-    return [warnIfDenied(error, `${diskEncryptionRole} exists`)];
-  }
+  const message = `ECS cannot use consul:servers.dataDisk.kmsKeyId, because ${diskEncryptionRole} does not exist`;
+  return [fail(message, `${diskEncryptionRoleFix}.`)];
 }
 
 async function checkSystemDiskEncryption(context: ServersContext, server: Server): Promise<Finding> {

@@ -19,7 +19,7 @@ async function checkRelease(context: ServersContext): Promise<Finding[]> {
 
   return attemptEach([...files], async (file): Promise<Finding> => {
     const finding = await probeFile(context, file);
-    if (finding.status === "ok" || !(await isInstalled(context))) return finding;
+    if (finding.status !== "fail" || !(await isInstalled(context))) return finding;
 
     return { ...finding, status: "warn", message: `${finding.message}. Only a new server would need it` };
   });

@@ -62,6 +62,7 @@ describe("doctor", function () {
       .map(({ id, status, message }) => `${status} ${id}: ${message}`);
   const listProblems = (report: DoctorResult) => list(report, "fail", "warn");
   const listAllButOk = (report: DoctorResult) => list(report, "fail", "warn", "unknown");
+  const getOutcome = (report: DoctorResult) => ({ exitCode: getExitCode(toReport(report)), ok: report.ok });
   const listIds = ({ checks }: DoctorResult, wanted?: string) => [
     ...new Set(checks.filter(({ status }) => status === (wanted ?? status)).map(({ id }) => id)),
   ];
@@ -169,8 +170,8 @@ describe("doctor", function () {
 
       const writes = calls.filter(({ action }) => !/:(Describe|List|Get|Query|Check)/.test(action));
       deepEqual(
-        writes.map(({ action, params }) => [action, params.DryRun, /^#{32768}$/.test(atob(params.UserData ?? ""))]),
-        Array(3).fill(["ecs:RunInstances", "true", true]),
+        new Set(writes.map(({ action, params }) => [action, params.DryRun, atob(params.UserData ?? "")].join())),
+        new Set(["ecs:RunInstances,true,", `ecs:RunInstances,true,${"#".repeat(32768)}`]),
       );
       equal(new Set(calls.map((call) => JSON.stringify(call))).size, calls.length);
     });
@@ -235,10 +236,15 @@ describe("doctor", function () {
       deepEqual(listAllButOk(await doctor()), []);
     });
 
-    it("only warns if it may not read that role", async () => {
-      account.denied = ["ram:GetRole"];
-      match(listAllButOk(await doctor()).join("\n"), /^warn disk-encryption: not checked .*$/);
-    });
+    for (const code of ["NoPermission", "UnexpectedError"]) {
+      it(`is unknown, but exits with 0, if reading that role fails with ${code}`, async () => {
+        account.errors["ram:GetRole"] = { status: 403, code };
+        const report = await doctor();
+
+        match(listAllButOk(report).join("\n"), /^unknown disk-encryption: not checked: .*$/);
+        deepEqual(getOutcome(report), { exitCode: 0, ok: true });
+      });
+    }
   });
 
   describe("for the version", () => {
@@ -262,6 +268,7 @@ describe("doctor", function () {
       sites.statuses = { "amd64.zip": 404, "hashicorp/consul/manifests": 404, "library/nginx/manifests/9.9.9": 404 };
 
       match(await findings(), /^fail release: \S+zip .*\nfail image-tag: .*consul:.*\nfail image-tag: .*nginx:.*$/);
+      deepEqual(getOutcome(await doctor()), { exitCode: 1, ok: false });
     });
 
     it("is unknown for any other response, and without a connection", async () => {
@@ -274,14 +281,30 @@ describe("doctor", function () {
       match(await findings(), /^unknown release: .*\nunknown image-tag: .*$/);
     });
 
-    it("only warns about the download if the servers have that version", async () => {
+    it("exits with 0 if this machine reaches neither, but does not report a pass", async () => {
+      sites.proxy.status = "502 Bad Gateway";
+      const report = await doctor();
+
+      deepEqual(getOutcome(report), { exitCode: 0, ok: true });
+      deepEqual(
+        report.checks.filter(({ advisory }) => advisory).map(({ id, status }) => `${status} ${id}`),
+        ["unknown release", "unknown image-tag"],
+      );
+      match(toReport(report).formatText(false), /^unknown +release [^]* 2 unknown.* not everything could be checked/m);
+
+      account.denied = ["bss:QueryAccountBalance"];
+      deepEqual(getOutcome(await doctor()), { exitCode: 3, ok: false });
+    });
+
+    it("only warns about a missing download if the servers have that version", async () => {
       deployServers(account, settings);
       for (const { tags } of account.instances) Object.assign(tags, { "consul-version": settings.version });
 
-      for (const status of [404, 503]) {
-        sites.statuses = { "amd64.zip": status };
-        match(await findings(), /^warn release: .*$/);
-      }
+      sites.statuses = { "amd64.zip": 404 };
+      match(await findings(), /^warn release: .*$/);
+
+      sites.statuses = { "amd64.zip": 503 };
+      match(await findings(), /^unknown release: .*$/);
     });
 
     it("uses ACR's public endpoint, and sends the login to no other registry", async () => {
@@ -310,6 +333,14 @@ describe("doctor", function () {
 
       settings.servers.roleName = "gone";
       deepEqual(listIds(await doctor(), "fail"), ["dry-run"]);
+    });
+
+    it("only warns whatever code ECS has for too much user data", async () => {
+      Object.assign(account, { maxUserDataBytes: 16 * 1024, userDataErrorCode: "InvalidParameter" });
+      const report = await doctor();
+
+      match(listAllButOk(report).join("\n"), /^warn dry-run: .*InvalidParameter.*$/);
+      deepEqual(getOutcome(report), { exitCode: 0, ok: true });
     });
 
     it("only warns about the security group of nodes without a pool, if the pools admit the servers", async () => {
