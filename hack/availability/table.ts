@@ -1,6 +1,7 @@
 import { Figures } from "../../test/support/e2e/samples";
 import { removalNote, ScenarioResult } from "../../test/support/scenarios/pods/scenario";
 import { formatMarkdownTable } from "../bench/markdown";
+import { findHeading, headings } from "./groups";
 
 /** The label of each deployment by its field in a row, in the order of the figures in a cell. */
 const deploymentLabels = { result: "cache on", withoutCache: "cache off", baseline: "hand-built" } as const;
@@ -84,23 +85,36 @@ export function listFailures(rows: readonly Row[]): string[] {
   );
 }
 
+export function getFailureRate(row: Row, key: ResultKey = "result"): number {
+  const { failedCalls = 0, samples = 0 } = row[key]?.figures ?? {};
+  return samples === 0 ? 0 : failedCalls / samples;
+}
+
 function formatCalls(row: Row, key: ResultKey): string {
   const result = row[key];
   if (result === undefined) return "–";
 
   const { failedCalls, samples } = result.figures;
-  const parts = [`${failedCalls} of ${samples}`];
+  const percentage = Number((100 * getFailureRate(row, key)).toPrecision(2));
+  const parts = [`${percentage}% (${failedCalls} of ${samples})`];
   if (!result.hasRecovered) parts.push("**does not recover**");
   if (listMissedTargets(row, key).length > 0) parts.push("**misses a target**");
   return parts.join(", ");
 }
 
-/** Formats the manual's table: the failed calls of each event, beside those of the hand-built deployment. */
+/** Formats the manual's tables: the failed calls of each event, worst first, beside the hand-built deployment's. */
 export function formatSummary(rows: readonly Row[]): string {
-  return formatMarkdownTable(
-    ["Event", "Failed calls", "Failed calls, hand-built"],
-    rows.map((row) => [row.event, formatCalls(row, "result"), formatCalls(row, "baseline")]),
-  );
+  const worstFirst = [...rows].sort((a, b) => getFailureRate(b) - getFailureRate(a));
+
+  const sections = headings.flatMap((heading) => {
+    const cells = worstFirst
+      .filter(({ event }) => findHeading(event) === heading)
+      .map((row) => [row.event, formatCalls(row, "result"), formatCalls(row, "baseline")]);
+    if (cells.length === 0) return [];
+
+    return `## ${heading}\n\n${formatMarkdownTable(["Event", "Failed calls", "Hand-built"], cells)}`;
+  });
+  return sections.join("\n\n");
 }
 
 /** Formats the manual's table of how soon a dead instance leaves discovery. */

@@ -2,11 +2,13 @@ import { deepEqual, match, ok } from "assert/strict";
 import { readFileSync } from "fs";
 import { join } from "path";
 import { programDir } from "../../../../cli/project/paths";
+import { fallbackHeading, findHeading } from "../../../../hack/availability/groups";
 import { mergeResults, readResults } from "../../../../hack/availability/results";
 import {
   formatComparison,
   formatRemovalTimes,
   formatSummary,
+  getFailureRate,
   listFailures,
   listWorseFigures,
 } from "../../../../hack/availability/table";
@@ -56,6 +58,42 @@ describe("availability results", () => {
     for (const format of [formatSummary, formatRemovalTimes, formatComparison]) {
       ok(removePadding(manual).includes(removePadding(format(readResults()))), format.name);
     }
+  });
+
+  it("are grouped by what fails, with the highest percentage first", () => {
+    const measure = (failedCalls: number) => ({ ...met, figures: { ...met.figures, failedCalls, samples: 3000 } });
+    const summary = formatSummary([
+      { event: "A new event", result: measure(0) },
+      { event: "A node's cache crashes", result: measure(1) },
+      { event: "A node's cache hangs", result: measure(3000) },
+    ]);
+
+    deepEqual(summary.match(/^## .*|\S+% \(.*?\)/gm), [
+      "## A node, its agent or its cache fails",
+      "100% (3000 of 3000)",
+      "0.033% (1 of 3000)",
+      "## Other events",
+      "0% (0 of 3000)",
+    ]);
+  });
+
+  it("each belong to a group", () => {
+    const events = readResults().map(({ event }) => event);
+    deepEqual(
+      events.filter((event) => findHeading(event) === fallbackHeading),
+      [],
+    );
+  });
+
+  it("are in the README if they are among the two worst, or do not recover", () => {
+    const readme = readFileSync(join(programDir, "README.md"), "utf8");
+    const rows = readResults().sort((a, b) => getFailureRate(b) - getFailureRate(a));
+    const worst = rows.filter(({ result }, rank) => rank < 2 || result?.hasRecovered === false);
+
+    deepEqual(
+      worst.map(({ event }) => event).filter((event) => !readme.includes(`| ${event} `)),
+      [],
+    );
   });
 
   it("are the figures that the README quotes for each event", () => {
