@@ -9,6 +9,7 @@ import { deploymentKeys, formatComparison, formatRemovalTimes, formatSummary, Ro
 
 const dataFile = join(programDir, "docs/reference/availability.json");
 const manualFile = join(programDir, "docs/reference/availability.md");
+const measurementsFile = join(programDir, "docs/contributing/measurements.md");
 
 export function readResults(): Row[] {
   return JSON.parse(readFileSync(dataFile, "utf8")) as Row[];
@@ -32,17 +33,17 @@ export async function writeResults(rows: readonly Row[]): Promise<void> {
   const omitDetails = (key: string, value: unknown) => (["timeline", "errors"].includes(key) ? undefined : value);
   await writeFormatted(dataFile, JSON.stringify(rows, omitDetails));
 
-  const tables = {
-    availability: formatSummary(rows),
-    removal: formatRemovalTimes(rows),
-    comparison: formatComparison(rows),
-  };
-  let manual = readFileSync(manualFile, "utf8");
-  for (const [marker, table] of Object.entries(tables)) {
+  await writeTables(manualFile, { availability: formatSummary(rows) });
+  await writeTables(measurementsFile, { removal: formatRemovalTimes(rows), comparison: formatComparison(rows) });
+}
+
+async function writeTables(file: string, tablesByMarker: Readonly<Record<string, string>>): Promise<void> {
+  let page = readFileSync(file, "utf8");
+  for (const [marker, table] of Object.entries(tablesByMarker)) {
     const section = new RegExp(`(?<=<!-- ${marker} -->\\n)[^]*?(?=<!-- /${marker} -->)`);
-    manual = manual.replace(section, () => `\n${table}\n\n`);
+    page = page.replace(section, () => `\n${table}\n\n`);
   }
-  await writeFormatted(manualFile, manual);
+  await writeFormatted(file, page);
 }
 
 async function writeFormatted(filepath: string, text: string): Promise<void> {

@@ -53,7 +53,8 @@ describe("availability results", () => {
 
   it("are the figures in the manual", () => {
     const removePadding = (text: string) => text.replace(/[ -]/g, "");
-    const manual = readFileSync(join(programDir, "docs/reference/availability.md"), "utf8");
+    const pages = ["docs/reference/availability.md", "docs/contributing/measurements.md"];
+    const manual = pages.map((page) => readFileSync(join(programDir, page), "utf8")).join();
 
     for (const format of [formatSummary, formatRemovalTimes, formatComparison]) {
       ok(removePadding(manual).includes(removePadding(format(readResults()))), format.name);
