@@ -96,14 +96,29 @@ const app = z.strictObject({
       "Folder of KV keys to sync with the application's own token. Every key must be under a `kv.write` prefix. See docs/operations/contents.md.",
     ),
   tokenGeneration: generation.describe(
-    "Increment to rotate the token. The previous token stays valid. Remove `revokeOldToken` in the same edit.",
+    "Increment to rotate the token. The previous token stays valid, unless `revokeOldToken` is set.",
   ),
+  revokedGeneration: integer(1, 999)
+    .optional()
+    .describe(
+      "Set it to the previous `tokenGeneration` to revoke that token, which finishes a rotation. Rejected while pods still use it.",
+    ),
   revokeOldToken: flag
     .default(false)
     .describe(
-      "Revokes the previous generation's token. Rejected while pods still use it, unless one edit sets it and increments `tokenGeneration`, as for a leaked token. If it is already set, add two for a leak: adding one is rejected.",
+      "Revokes the previous generation's token. While it is set, an update that increments `tokenGeneration` revokes the current token at once, as for a leak.",
     ),
 });
+
+export type AppTokenSettings = Pick<z.output<typeof app>, "tokenGeneration" | "revokedGeneration" | "revokeOldToken">;
+
+export function revokesPreviousToken({
+  tokenGeneration,
+  revokedGeneration,
+  revokeOldToken,
+}: AppTokenSettings): boolean {
+  return revokeOldToken || revokedGeneration === tokenGeneration - 1;
+}
 
 /** Removing an entry revokes its token. Removing the whole list also removes the step that revokes tokens. */
 export const apps = list(app, "a list of applications").check(
@@ -112,6 +127,9 @@ export const apps = list(app, "a list of applications").check(
     reportDuplicates(names, report, ["apps"]);
 
     for (const [i, entry] of entries.entries()) {
+      if ((entry.revokedGeneration ?? 0) >= entry.tokenGeneration) {
+        report([i, "revokedGeneration"], "must be lower than tokenGeneration: the current token cannot be revoked");
+      }
       if (entry.preset === undefined) continue;
       for (const [j, service] of listAppServices(entry).entries()) {
         const error = validatePresetService(service);

@@ -18,6 +18,7 @@ import { controllerName } from "../lib/controller/files";
 import { buildControllerRules } from "../lib/controller/rules";
 import { getAccessName, getAppSecretName } from "../lib/update/resource-names";
 import { Settings } from "../settings";
+import { revokesPreviousToken } from "../settings/apps";
 import { isFollowed, listFollowedNamespaces } from "../settings/controller";
 import { Agents } from "./agents";
 import { connectToConsul } from "./contents";
@@ -75,7 +76,7 @@ function buildAppTokenHolder(app: App): TokenHolder {
     namespace: app.namespace,
     secretName: getAppSecretName(app.name),
     generation: app.tokenGeneration,
-    revokeOld: app.revokeOldToken,
+    revokeOld: revokesPreviousToken(app),
   };
 }
 

@@ -2,6 +2,7 @@
 // checked out before a rotation was committed, would undo that rotation.
 
 import type { PlainSettings } from "../../settings";
+import { revokesPreviousToken } from "../../settings/apps";
 import { Edit, formatEdit } from "../project/edit-stack-file";
 
 /** A credential of which nodes accept several generations while they switch from one to the next. */
@@ -143,8 +144,9 @@ function findManagementTokenRevert(
 }
 
 function findAppTokenReverts({ apps = [] }: CredentialSettings, { appTokens }: Generations): Revert[] {
-  return apps.flatMap(({ name, tokenGeneration, revokeOldToken }, index) => {
-    const desired = { generation: tokenGeneration, keepsPrevious: !revokeOldToken };
+  return apps.flatMap((app, index) => {
+    const { name } = app;
+    const desired = { generation: app.tokenGeneration, keepsPrevious: !revokesPreviousToken(app) };
     const deployed = Object.hasOwn(appTokens, name) ? appTokens[name] : undefined;
     if (deployed === undefined || !isOlderToken(desired, deployed)) return [];
 
@@ -152,8 +154,9 @@ function findAppTokenReverts({ apps = [] }: CredentialSettings, { appTokens }: G
     if (desired.generation !== deployed.generation) {
       edits.push({ path: ["apps", index, "tokenGeneration"], value: deployed.generation });
     }
-    if (desired.keepsPrevious !== deployed.keepsPrevious) {
-      edits.push({ path: ["apps", index, "revokeOldToken"], value: deployed.keepsPrevious ? undefined : true });
+    if (app.revokeOldToken) edits.push({ path: ["apps", index, "revokeOldToken"], value: undefined });
+    if (!deployed.keepsPrevious) {
+      edits.push({ path: ["apps", index, "revokedGeneration"], value: deployed.generation - 1 });
     }
     return [{ credential: `the token of ${name}`, edits, isRollback: false }];
   });

@@ -7,6 +7,7 @@ import { ClusterState } from "../../lib/update/guards/state";
 import { getAppSecretName } from "../../lib/update/resource-names";
 import { formatDocsPath } from "../../lib/util/hints";
 import { Settings } from "../../settings";
+import { revokesPreviousToken } from "../../settings/apps";
 import { createLog, isUpdating } from "../lifecycle";
 import type { Preflight } from "../update-guard";
 import type { ClusterAccess } from "./cluster";
@@ -22,6 +23,12 @@ export function createTokenPreflight({ apps = [], gate }: Settings, cluster: Clu
   const getTriggerName = ({ name }: App): string => `token ${name}`;
 
   async function check(state: ClusterState, changed: readonly string[]): Promise<void> {
+    for (const { name, tokenGeneration } of apps.filter((app) => app.revokeOldToken && app.tokenGeneration > 1)) {
+      createLog().warn(
+        `while ${name} has revokeOldToken, incrementing its tokenGeneration revokes the pods' token at once. ` +
+          `Replace it with revokedGeneration: ${tokenGeneration - 1}, which changes nothing now`,
+      );
+    }
     if (isAllowed) return;
 
     const results = await Promise.all(
@@ -36,7 +43,7 @@ export function createTokenPreflight({ apps = [], gate }: Settings, cluster: Clu
   }
 
   const triggers = Object.fromEntries(
-    apps.map((app) => [getTriggerName(app), [app.tokenGeneration, app.revokeOldToken, isAllowed]]),
+    apps.map((app) => [getTriggerName(app), [app.tokenGeneration, revokesPreviousToken(app), isAllowed]]),
   );
   return { triggers, check, runsInPreview: true };
 }
@@ -48,15 +55,14 @@ async function findProblem(
   isRetry: boolean,
 ): Promise<string | undefined> {
   const deployed = readDeployedTokens(state, app.name);
-  const revocation = deployed && findRevocation(deployed, app, isRetry);
-  if (deployed === undefined || revocation === undefined) return undefined;
-
-  if (revocation.isUnintended) {
-    return (
-      `this update would revoke the current token of ${app.name} at once, because revokeOldToken is still set from ` +
-      `the last rotation. Remove it. If the token has leaked, set tokenGeneration to ${app.tokenGeneration + 1} instead`
+  const revocation =
+    deployed &&
+    findRevocation(
+      deployed,
+      { tokenGeneration: app.tokenGeneration, revokesPrevious: revokesPreviousToken(app) },
+      isRetry,
     );
-  }
+  if (deployed === undefined || revocation === undefined) return undefined;
 
   const namespace = deployed.namespace ?? app.namespace;
   if (cluster === undefined || namespace === undefined) return undefined;
@@ -64,8 +70,8 @@ async function findProblem(
   const secret = { namespace, name: getAppSecretName(app.name) };
   if (revocation.isImmediate) {
     createLog().warn(
-      `this update revokes the token of ${app.name} at once, because it has both a new tokenGeneration and ` +
-        `revokeOldToken. The pods that use the Secret ${namespace}/${secret.name} are denied until you restart them`,
+      `this update revokes the token of ${app.name} at once, because it both increments tokenGeneration and revokes the ` +
+        `previous one. The pods that use the Secret ${namespace}/${secret.name} are denied until you restart them`,
     );
     return undefined;
   }

@@ -985,11 +985,15 @@ export interface ConsulClusterArgs {
      */
     contents?: string;
     /**
-     * Increment to rotate the token. The previous token stays valid. Remove `revokeOldToken` in the same edit. Default: 1.
+     * Increment to rotate the token. The previous token stays valid, unless `revokeOldToken` is set. Default: 1.
      */
     tokenGeneration?: number;
     /**
-     * Revokes the previous generation's token. Rejected while pods still use it, unless one edit sets it and increments `tokenGeneration`, as for a leaked token. If it is already set, add two for a leak: adding one is rejected. Default: false.
+     * Set it to the previous `tokenGeneration` to revoke that token, which finishes a rotation. Rejected while pods still use it.
+     */
+    revokedGeneration?: number;
+    /**
+     * Revokes the previous generation's token. While it is set, an update that increments `tokenGeneration` revokes the current token at once, as for a leak. Default: false.
      */
     revokeOldToken?: boolean;
   }[];

@@ -4,6 +4,7 @@ import { describeBlockers } from "../../../lib/kubernetes/restart";
 import { listTokenUsers, planSecretRestarts, restartSecretUsers } from "../../../lib/kubernetes/secret-users";
 import { formatWorkload } from "../../../lib/kubernetes/workload";
 import { getAccessName, getAppSecretName, getHolderTokenName } from "../../../lib/update/resource-names";
+import { revokesPreviousToken } from "../../../settings/apps";
 import type { Deployment } from "../../deployment/deployment";
 import { showProgress } from "../../framework/output";
 import type { DeployTarget } from "../../operation/targets";
@@ -30,7 +31,7 @@ export async function inspectAppToken(
   const isPending = deployed.some((generation) => generation !== app.tokenGeneration);
 
   const isIssued = deployed.includes(app.tokenGeneration);
-  const isRevocationNext = isIssued && isPending && !app.revokeOldToken;
+  const isRevocationNext = isIssued && isPending && !revokesPreviousToken(app);
   const warnings = step && isRevocationNext ? await listRevocationWarnings(target.deployment, name, app.namespace) : [];
 
   const subject: Subject = {
@@ -39,7 +40,7 @@ export async function inspectAppToken(
     targets: [target],
   };
   // After the edit for a leaked token, there is no new token yet that pods could switch to.
-  if (isPending && !isIssued && app.revokeOldToken) return subject;
+  if (isPending && !isIssued && revokesPreviousToken(app)) return subject;
 
   return { ...subject, switchClients: await planClientSwitch(target.deployment, name, app.namespace, step) };
 }

@@ -2,6 +2,7 @@
 // the current one, so a rotation keeps no state of its own.
 
 import type { PlainSettings } from "../../../settings";
+import { AppTokenSettings, revokesPreviousToken } from "../../../settings/apps";
 import type { Edit } from "../../project/edit-stack-file";
 
 export type Credential = "gossip" | "ca" | "agent-token" | "management-token" | "app-token";
@@ -32,8 +33,6 @@ interface OverlappingCredential {
   /** Edits that go with removing the old generation. */
   readonly cleanUp?: readonly Edit[];
 }
-
-type App = NonNullable<PlainSettings["apps"]>[number];
 
 /** @param isLastPhasePending the settings describe a finished rotation, but the old generation is still deployed */
 export function planGossipRotation({ gossip }: Pick<PlainSettings, "gossip">, isLastPhasePending: boolean): Rotation {
@@ -128,25 +127,27 @@ export function planManagementTokenRotation(
  * @param warnings about revoking the old token
  */
 export function planAppTokenRotation(
-  { tokenGeneration, revokeOldToken }: Pick<App, "tokenGeneration" | "revokeOldToken">,
+  app: AppTokenSettings,
   index: number,
   isLastPhasePending: boolean,
   warnings: readonly string[] = [],
 ): Rotation {
-  const isOldTokenValid = tokenGeneration > 1 && !revokeOldToken;
+  const { tokenGeneration, revokeOldToken } = app;
+  const isOldTokenValid = tokenGeneration > 1 && !revokesPreviousToken(app);
   const isNew = !isOldTokenValid && !isLastPhasePending;
   const generation = tokenGeneration + (isNew ? 1 : 0);
 
-  const revokePath = ["apps", index, "revokeOldToken"] as const;
+  // Unlike `revokeOldToken`, this has no effect on the next rotation.
+  const revoke: Edit = { path: ["apps", index, "revokedGeneration"], value: generation - 1 };
   const phases: Phase[] = [
     {
       title: "Issue a new token",
       edits: [
         { path: ["apps", index, "tokenGeneration"], value: generation },
-        ...(revokeOldToken ? [{ path: revokePath, value: undefined }] : []),
+        ...(revokeOldToken ? [{ path: ["apps", index, "revokeOldToken"], value: undefined } as const] : []),
       ],
     },
-    { title: "Revoke the old token", edits: [{ path: revokePath, value: true }], warnings },
+    { title: "Revoke the old token", edits: [revoke], warnings },
   ];
   return { generation, phases: isNew ? phases : resumeAt(isOldTokenValid ? 0 : 1, phases) };
 }

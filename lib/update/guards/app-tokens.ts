@@ -13,7 +13,7 @@ export interface DeployedTokens {
 
 export interface TokenSettings {
   readonly tokenGeneration: number;
-  readonly revokeOldToken: boolean;
+  readonly revokesPrevious: boolean;
 }
 
 export interface Revocation {
@@ -23,8 +23,6 @@ export interface Revocation {
   readonly current: boolean;
   /** One edit both issues a token and revokes the others, as the runbook for a leaked token describes. */
   readonly isImmediate: boolean;
-  /** The edit only increments the generation, and `revokeOldToken` is left over from the last rotation. */
-  readonly isUnintended: boolean;
 }
 
 /** @returns undefined for a new application */
@@ -54,10 +52,10 @@ export function readDeployedTokens(state: ClusterState, app: string): DeployedTo
  */
 export function findRevocation(
   { generations, published }: Omit<DeployedTokens, "namespace">,
-  { tokenGeneration, revokeOldToken }: TokenSettings,
+  { tokenGeneration, revokesPrevious }: TokenSettings,
   isRetry: boolean,
 ): Revocation | undefined {
-  const kept = revokeOldToken ? [tokenGeneration] : [tokenGeneration, tokenGeneration - 1];
+  const kept = revokesPrevious ? [tokenGeneration] : [tokenGeneration, tokenGeneration - 1];
   const isRevoked = (generation: number): boolean => !kept.includes(generation);
 
   const older = generations.filter((generation) => generation < published);
@@ -67,7 +65,5 @@ export function findRevocation(
   if (!previous && !current) return undefined;
 
   const issuesToken = tokenGeneration > (isRetry ? published : Math.max(...generations));
-  const hadRevoked = published > 1 && generations.length === 1;
-  const isUnintended = revokeOldToken && hadRevoked && tokenGeneration === published + 1 && !isRetry;
-  return { previous, current, isUnintended, isImmediate: revokeOldToken && issuesToken && !isUnintended };
+  return { previous, current, isImmediate: revokesPrevious && issuesToken };
 }

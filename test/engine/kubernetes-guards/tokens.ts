@@ -110,7 +110,7 @@ export function describeTokenGuard(stack: GuardedStack): void {
 
     it("is finished by `rotate`, which restarts the pods first", async () => {
       const oldPod = await waitForPod();
-      configure(withToken(2, true));
+      configure(withToken(2));
 
       match(await rotate("--yes"), /restart deployments\/stock/);
 
@@ -118,29 +118,35 @@ export function describeTokenGuard(stack: GuardedStack): void {
       deepEqual(await listGenerations(), ["2"]);
     });
 
+    it("does not follow from incrementing the generation after `rotate`", async () => {
+      const { project } = stack;
+      await project.expectSuccess("pulumi config set --path 'consul:apps[0].tokenGeneration' 3");
+      await project.expectSuccess(project.up);
+
+      deepEqual((await listGenerations()).sort(), ["2", "3"]);
+    });
+
     itInFullRun("is rejected if the stack file is reverted", async () => {
       configure(withToken(1));
 
-      await expectRejection(stack.project, /still use: shop\/stock-.* set tokenGeneration to 2,/);
+      await expectRejection(stack.project, /still use: shop\/stock-.* set tokenGeneration to 3,/);
     });
 
-    it("is rejected if the generation is incremented, and the rotation's flag is still set", async () => {
-      configure(withToken(3, true));
+    it("takes effect at once after a leak, and after a second one", async () => {
+      for (const generation of [4, 5]) {
+        const text = await deploy(withToken(generation, true));
 
-      await expectRejection(stack.project, /revokeOldToken is still set .* set tokenGeneration to 4/);
-    });
-
-    it("takes effect at once after a leak", async () => {
-      match(await deploy(withToken(4, true)), /warning: this update revokes the token of stock at once/);
-
-      deepEqual(await listGenerations(), ["4"]);
+        match(text, /warning: this update revokes the token of stock at once/);
+        match(text, new RegExp(`Replace it with revokedGeneration: ${generation - 1}`));
+        deepEqual(await listGenerations(), [String(generation)]);
+      }
     });
 
     itInFullRun("resumes after a leak, if the update stopped before it wrote the Secret", async () => {
       const { project } = stack;
       configure(withToken(6, true));
       await project.expectSuccess(`${project.up} -t '**::consul-owned-objects' -t '**::consul-access-stock-6'`);
-      deepEqual(await listGenerations(), ["4", "6"]);
+      deepEqual(await listGenerations(), ["5", "6"]);
 
       match(await project.expectSuccess(project.up), /revokes the token of stock at once/);
       deepEqual(await listGenerations(), ["6"]);

@@ -174,6 +174,7 @@ const ecsStack: Change = {
       preset: "spring",
       springDiscovery: "none",
       tokenGeneration: 2,
+      revokedGeneration: 1,
       revokeOldToken: true,
       drainSeconds: 20,
     },

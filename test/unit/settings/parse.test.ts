@@ -867,6 +867,12 @@ describe("parseSettings", () => {
       );
     }
 
+    itRejects(
+      "revoking the current token",
+      (s) => (s.apps = [{ name: "a", tokenGeneration: 2, revokedGeneration: 2 }]),
+      /consul:apps\[0\]\.revokedGeneration: 2 - must be lower than tokenGeneration/,
+    );
+
     const reservedPrefixes = [
       "consul-snapshot/",
       "consul-snapshot/metrics",

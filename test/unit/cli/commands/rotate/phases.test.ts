@@ -9,6 +9,7 @@ import {
 } from "../../../../../cli/commands/rotate/phases";
 import { formatEdit } from "../../../../../cli/project/edit-stack-file";
 import { certificates, gossip, tokens } from "../../../../../settings/credentials";
+import type { AppTokenSettings } from "../../../../../settings/apps";
 
 function listEdits({ phases }: Rotation): string[] {
   return phases.map(({ edits }) => edits.map(formatEdit).join(", "));
@@ -79,13 +80,17 @@ describe("the phases of a rotation", () => {
   });
 
   it("keep an application's old token valid until the second phase", () => {
-    const plan = (tokenGeneration: number, revokeOldToken: boolean, isPending = false) =>
-      listEdits(planAppTokenRotation({ tokenGeneration, revokeOldToken }, 1, isPending));
-    const revoke = "set apps[1].revokeOldToken to true";
+    const plan = (app: Partial<AppTokenSettings>, isPending = false) =>
+      listEdits(planAppTokenRotation({ tokenGeneration: 2, revokeOldToken: false, ...app }, 1, isPending));
+    const issue = (generation: number) => `set apps[1].tokenGeneration to ${generation}`;
+    const revoke = (generation: number) => `set apps[1].revokedGeneration to ${generation}`;
 
-    assert.deepEqual(plan(1, false), ["set apps[1].tokenGeneration to 2", revoke]);
-    assert.deepEqual(plan(2, false, true), ["", revoke]);
-    assert.deepEqual(plan(2, true, true), [""]);
-    assert.deepEqual(plan(2, true), ["set apps[1].tokenGeneration to 3, remove apps[1].revokeOldToken", revoke]);
+    assert.deepEqual(plan({ tokenGeneration: 1 }), [issue(2), revoke(1)]);
+    assert.deepEqual(plan({}, true), ["", revoke(1)]);
+    assert.deepEqual(plan({ revokedGeneration: 1 }, true), [""]);
+    assert.deepEqual(plan({ revokedGeneration: 1 }), [issue(3), revoke(2)]);
+    assert.deepEqual(plan({ tokenGeneration: 3, revokedGeneration: 1 }, true), ["", revoke(2)]);
+    assert.deepEqual(plan({ revokeOldToken: true }, true), [""]);
+    assert.deepEqual(plan({ revokeOldToken: true }), [`${issue(3)}, remove apps[1].revokeOldToken`, revoke(2)]);
   });
 });

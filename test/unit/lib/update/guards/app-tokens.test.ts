@@ -8,7 +8,7 @@ interface Case {
   readonly to: number;
   readonly revoke?: boolean;
   readonly isRetry?: boolean;
-  readonly revokes: "nothing" | "previous" | "current" | "previous and current" | "at once" | "by mistake";
+  readonly revokes: "nothing" | "previous" | "current" | "previous and current" | "at once";
 }
 
 const cases: Record<string, Case> = {
@@ -30,9 +30,8 @@ const cases: Record<string, Case> = {
   },
   "a failed revert, repeated": { deployed: [1, 2], to: 1, isRetry: true, revokes: "current" },
   "a leak": { deployed: [1], to: 2, revoke: true, revokes: "at once" },
+  "a second leak": { deployed: [2], to: 3, revoke: true, revokes: "at once" },
   "the first step after a finished rotation": { deployed: [2], to: 3, revokes: "nothing" },
-  "the same, with the flag left over": { deployed: [2], to: 3, revoke: true, revokes: "by mistake" },
-  "a leak after a finished rotation": { deployed: [2], to: 4, revoke: true, revokes: "at once" },
   "a leak during a rotation": { deployed: [1, 2], to: 3, revoke: true, revokes: "at once" },
   "a leak, repeated before the Secret changed": {
     deployed: [1, 2],
@@ -55,11 +54,10 @@ describe("the tokens of an application that an update revokes", () => {
   for (const [name, { deployed, published, to, revoke = false, isRetry = false, revokes }] of Object.entries(cases)) {
     it(`${name}: ${revokes}`, () => {
       const tokens = { generations: deployed, published: published ?? Math.max(...deployed) };
-      const found = findRevocation(tokens, { tokenGeneration: to, revokeOldToken: revoke }, isRetry);
+      const found = findRevocation(tokens, { tokenGeneration: to, revokesPrevious: revoke }, isRetry);
 
       const revoked = [found?.previous && "previous", found?.current && "current"].filter(Boolean).join(" and ");
-      const intended = found?.isImmediate ? "at once" : revoked || "nothing";
-      deepEqual(found?.isUnintended ? "by mistake" : intended, revokes);
+      deepEqual(found?.isImmediate ? "at once" : revoked || "nothing", revokes);
     });
   }
 });
