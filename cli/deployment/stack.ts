@@ -3,6 +3,7 @@ import { existsSync, readFileSync } from "fs";
 import { join } from "path";
 import { promisify } from "util";
 import { CloudConfig } from "../../lib/alicloud/config";
+import { listInstanceIds } from "../../lib/update/guards/state";
 import { formatCommand, packaged } from "../../lib/util/hints";
 import { loadCloudConfig, readSettings, parseSettings, PlainSettings } from "../../settings";
 import type * as contract from "../../stacks/outputs";
@@ -36,6 +37,8 @@ export interface Stack {
   readonly component?: string;
   /** The ID of the cluster that the first `pulumi up` created. It differs from the servers' if they lost their data. */
   readonly clusterId?: string | undefined;
+  /** Of the ECS instances in its state. Undefined for a local cluster. */
+  readonly instanceIds?: readonly string[];
   /** The deployed generations of the credentials. Undefined for a `ConsulCluster`, whose settings are the deployed ones. */
   readonly generations?: Generations | undefined;
   /** The value of --component, which may be meant for the stack of the servers. */
@@ -131,12 +134,14 @@ export async function readDeployedCluster(
   const config = await reads[0];
   const state = parseState(await reads[1]);
   const project = state[0]?.urn.split("::")[1] ?? "";
+  const instanceIds = listInstanceIds(state);
 
   const components = findClusterComponents(state);
   if (components.length > 0) {
     const preferred = components.find(({ name }) => name === preferredName);
     const component = preferred ?? selectComponent(stackRef, components, componentName);
-    return { project, ...readComponent(stackRef, component, config), clusterId: findClusterId(state, component.name) };
+    const clusterId = findClusterId(state, component.name);
+    return { project, ...readComponent(stackRef, component, config), clusterId, instanceIds };
   }
 
   const outputs = getStackOutputs(state);
@@ -159,6 +164,7 @@ export async function readDeployedCluster(
     cloud: loadCloudConfig(config),
     outputs,
     clusterId,
+    instanceIds,
     generations,
   };
 }

@@ -6,6 +6,7 @@ import { cloudAssistantLimits } from "../../../lib/transport/encrypted-exchange"
 import { runOnAnyHost } from "../../../lib/transport/transport";
 import { createJournalReader } from "../logs/journal";
 import { findRunningHost } from "./hosts";
+import { restrictToState } from "./own-instances";
 import type { Stack } from "../stack";
 import { findInstanceTunnels } from "../tunnels/instances";
 import type { ServerAddress } from "../tunnels/tunnel";
@@ -23,7 +24,9 @@ export function createEcsPlatform(
 ): ServerPlatform {
   const { settings } = stack;
   const tag = { key: "consul-datacenter", value: settings.datacenter };
-  const transport = createEcsTransport({ cloud, servers: nodes.map(({ name }) => name), vpcId, tag });
+  const transport = createEcsTransport(
+    restrictToState(stack, { cloud, servers: nodes.map(({ name }) => name), vpcId, tag }),
+  );
 
   const runService = async (action: "stop" | "start", server: string): Promise<void> => {
     const host = await findRunningHost(transport, server);

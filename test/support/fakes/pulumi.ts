@@ -16,16 +16,14 @@ export function fakePulumi(
   const write = (name: string, text: string) => writeFileSync(join(directory, name), text, { mode: 0o600 });
   write("config.json", JSON.stringify(Object.fromEntries(entries)));
   write("outputs.json", JSON.stringify(outputs));
-  write(
-    "export.json",
-    JSON.stringify({
-      deployment: {
-        resources: [
-          { urn: "urn:pulumi:prod::consul::pulumi:pulumi:Stack::consul-prod", type: "pulumi:pulumi:Stack", outputs },
-        ],
-      },
-    }),
-  );
+
+  const stack = {
+    urn: "urn:pulumi:prod::consul::pulumi:pulumi:Stack::consul-prod",
+    type: "pulumi:pulumi:Stack",
+    outputs,
+  };
+  const instances = outputs.outputsVersion === undefined ? [] : listInstances(config);
+  write("export.json", JSON.stringify({ deployment: { resources: [stack, ...instances] } }));
 
   const formatCase = (call: string, file: string) => `"${call}") cat '${join(directory, file)}' ;;`;
   const branches = [
@@ -36,4 +34,11 @@ export function fakePulumi(
   const cases = `case "$1 $2" in ${branches.join(" ")} esac`;
   write("pulumi", `#!/bin/sh\n${script}\n${cases}\n`);
   chmodSync(join(directory, "pulumi"), 0o755);
+}
+
+/** With the IDs that the fake clouds give them. */
+function listInstances(config: Readonly<Record<string, string>>): object[] {
+  const { nodes = [] } = JSON.parse(config["consul:servers"] ?? "{}") as { nodes?: { name: string }[] };
+  const type = "alicloud:ecs/instance:Instance";
+  return nodes.map(({ name }) => ({ urn: `urn:pulumi:prod::consul::${type}::${name}`, type, id: `i-${name}` }));
 }
