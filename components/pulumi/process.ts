@@ -11,13 +11,7 @@ export function adjustProcess(): void {
   // Source maps make stack traces slow. Only Pulumi's own TypeScript loader needs them, because it moves lines.
   if (process.env.PULUMI_NODEJS_TYPESCRIPT !== "true") Reflect.deleteProperty(Error, "prepareStackTrace");
   skipPromiseStackTraces();
-
-  // After Ctrl-C, Pulumi still waits for hooks. If the program has exited, each fails with a raw RPC error.
-  const run = getRun();
-  process.once("SIGINT", () => {
-    void run.end(createRunError("interrupted. Run `pulumi up` again to resume."));
-    setTimeout(() => process.exit(errorReportedExitCode), interruptGraceMs);
-  });
+  endRunOnInterrupt();
 
   // If the CLI was killed, the SDK reports that on standard error, and then the broken pipe, in an endless loop.
   process.stderr.once("error", () => process.exit(1));
@@ -26,4 +20,16 @@ export function adjustProcess(): void {
   process.once("unhandledRejection", () => void keepErrorsOnScreen());
   process.on("uncaughtExceptionMonitor", (error: unknown) => repairStackTrace(error));
   process.prependListener("unhandledRejection", (error: unknown) => repairStackTrace(error));
+}
+
+/**
+ * Pulumi interrupts a program that it has started after Ctrl-C or a failed resource, and may do so twice. If that exited
+ * at once, its lock would stay, and each running hook would fail with a raw RPC error.
+ */
+export function endRunOnInterrupt(): void {
+  const run = getRun();
+  process.on("SIGINT", () => {
+    void run.end(createRunError("interrupted. Run `pulumi up` again to resume."));
+    setTimeout(() => process.exit(errorReportedExitCode), interruptGraceMs);
+  });
 }

@@ -1,4 +1,4 @@
-// For the standalone program, which owns its process and its stack. The component must do none of this.
+// For the standalone program, which owns its process and its stack.
 
 import * as pulumi from "@pulumi/pulumi";
 import { explainCreateFailures } from "./create-failures";

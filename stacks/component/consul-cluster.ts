@@ -1,8 +1,10 @@
 import * as pulumi from "@pulumi/pulumi";
+import { isUpdating } from "../../components/lifecycle";
 import { explainCreateFailures } from "../../components/pulumi/create-failures";
 import { keepComponentOutputs, selectComponentOutputs } from "../../components/pulumi/deployed-outputs";
 import { withRejectionHandlers } from "../../components/pulumi/error-reporting";
 import { failUpdateOnThrow } from "../../components/pulumi/failure";
+import { endRunOnInterrupt } from "../../components/pulumi/process";
 import { getRun } from "../../components/pulumi/run";
 import { parseSettings } from "../../settings";
 import { collectWarnings } from "../../settings/warnings";
@@ -54,6 +56,7 @@ function createChildren(
   transports: Transports,
 ): ConsulOutputs {
   if (getRun().isUnitTest) completeUserMocks(name);
+  if (getRun().ownsProcess && isUpdating()) endRunOnInterrupt();
 
   const region = pulumi.runtime.allConfig()["alicloud:region"];
   const settings = parseWithOutputs({ ...args }, (plainArgs) => parseSettings(plainArgs, undefined, region));

@@ -146,6 +146,16 @@ describe("a failed update", function () {
         equal(readLock().entry, undefined);
       });
     }
+
+    if (ending.fault) continue;
+    for (const sdk of sdks) {
+      itInFullRun(`frees the lock after ${name}: cli, ${sdk} SDK`, async () => {
+        await assertDeletesNothing(ending, { ...inline, host: "cli", sdk });
+
+        ok(readLock().writes > 0);
+        equal(readLock().entry, undefined);
+      });
+    }
   }
 
   it("does not fail another stack that the same process is updating", async () => {

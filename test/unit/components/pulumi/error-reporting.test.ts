@@ -20,13 +20,16 @@ describe("error reporting", () => {
     equal(stdout, `${repaired} ${repaired}\n`.repeat(2), stderr);
   });
 
-  it("fails a running hook with a plain message on Ctrl-C, then exits", () => {
+  it("fails a running hook with a plain message on Ctrl-C, then exits, even if it is interrupted twice", () => {
     const script = `
       require("./components/pulumi/process").adjustProcess();
       const run = require("./components/pulumi/run").getRun();
 
       const hook = () => new Promise((resolve) => setTimeout(resolve, 600_000));
-      run.track(hook).catch((error) => console.log(error.message));
+      run.track(hook).catch((error) => {
+        console.log(error.message);
+        process.kill(process.pid, "SIGINT");
+      });
       process.kill(process.pid, "SIGINT");
     `;
     const args = ["--require", "./lib/typescript-loader.js", "--eval", script];
