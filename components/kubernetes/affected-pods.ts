@@ -1,4 +1,5 @@
 import { formatNames } from "../../lib/consul/migration/legacy-nodes";
+import type { KubernetesApi } from "../../lib/kubernetes/api";
 import { ObjectCache } from "../../lib/kubernetes/object-cache";
 import { hasPodEnded, Pod } from "../../lib/kubernetes/pod";
 import { createLog, isUpdating } from "../lifecycle";
@@ -14,21 +15,30 @@ interface Removal {
   readonly overrideHint: string;
 }
 
-/**
- * For a preflight. Leaves out pods that have ended or are terminating.
- * @throws in an update, if the pods cannot be listed. A preview only warns.
- */
-export async function listAffectedPods(cluster: ClusterAccess, removal: Removal): Promise<Pod[]> {
+/** For a preflight. Leaves out pods that have ended or are terminating. */
+export function listAffectedPods(cluster: ClusterAccess, removal: Removal): Promise<Pod[]> {
   const { change, namespaces, labelSelector, overrideHint } = removal;
-  try {
-    const api = await connectForPreflight(cluster);
+
+  return queryPods(cluster, `${change}, and cannot check whether pods there need it`, overrideHint, async (api) => {
     const pods: Pod[] = [];
     for (const namespace of namespaces) {
       pods.push(...(await new ObjectCache<Pod>(api, `/api/v1/namespaces/${namespace}/pods`, labelSelector).poll()));
     }
     return pods.filter((pod) => !hasPodEnded(pod) && pod.metadata.deletionTimestamp === undefined);
+  });
+}
+
+/** @throws `problem` in an update, if the query fails. A preview only warns. */
+export async function queryPods<T>(
+  cluster: ClusterAccess,
+  problem: string,
+  overrideHint: string,
+  query: (api: KubernetesApi) => Promise<T[]>,
+): Promise<T[]> {
+  try {
+    return await query(await connectForPreflight(cluster));
   } catch (error) {
-    const message = `${change}, and cannot check whether pods there need it: ${(error as Error).message}`;
+    const message = `${problem}: ${(error as Error).message}`;
     if (isUpdating()) throw new Error(`${message}. Fix this and run \`pulumi up\` again. ${overrideHint}`);
 
     createLog().warn(`${message}. The update checks again`);

@@ -1,17 +1,17 @@
 // A pod reads its token only when it starts. Once that token is revoked, the pod stays ready, but its heartbeats are
 // denied, and its service leaves discovery.
 import { formatNames } from "../../lib/consul/migration/legacy-nodes";
-import { listTokenUsers, SecretReference } from "../../lib/kubernetes/secret-users";
-import { findRevocation, readDeployedTokens, Revocation } from "../../lib/update/guards/app-tokens";
+import { listTokenUsers } from "../../lib/kubernetes/secret-users";
+import { findRevocation, readDeployedTokens } from "../../lib/update/guards/app-tokens";
 import { ClusterState } from "../../lib/update/guards/state";
 import { getAppSecretName } from "../../lib/update/resource-names";
 import { formatDocsPath } from "../../lib/util/hints";
 import { Settings } from "../../settings";
 import { revokesPreviousToken } from "../../settings/apps";
-import { createLog, isUpdating } from "../lifecycle";
+import { createLog } from "../lifecycle";
 import type { Preflight } from "../update-guard";
+import { queryPods } from "./affected-pods";
 import type { ClusterAccess } from "./cluster";
-import { connectForPreflight } from "./cluster-guard";
 
 type App = NonNullable<Settings["apps"]>[number];
 
@@ -35,11 +35,7 @@ export function createTokenPreflight({ apps = [], gate }: Settings, cluster: Clu
       apps.map((app) => findProblem(cluster, state, app, !changed.includes(getTriggerName(app)))),
     );
     const problems = results.filter((problem) => problem !== undefined);
-    if (problems.length === 0) return;
-
-    const runbook = formatDocsPath("runbooks/token-leaked.md#application-token");
-    const hint = `To revoke a leaked token anyway, add ${allowedBy} to consul:gate.allowDeletion (${runbook})`;
-    throw new Error([...problems, hint].join("\n"));
+    if (problems.length > 0) throw new Error([...problems, formatOverrideHint()].join("\n"));
   }
 
   const triggers = Object.fromEntries(
@@ -55,13 +51,8 @@ async function findProblem(
   isRetry: boolean,
 ): Promise<string | undefined> {
   const deployed = readDeployedTokens(state, app.name);
-  const revocation =
-    deployed &&
-    findRevocation(
-      deployed,
-      { tokenGeneration: app.tokenGeneration, revokesPrevious: revokesPreviousToken(app) },
-      isRetry,
-    );
+  const desired = { tokenGeneration: app.tokenGeneration, revokesPrevious: revokesPreviousToken(app) };
+  const revocation = deployed && findRevocation(deployed, desired, isRetry);
   if (deployed === undefined || revocation === undefined) return undefined;
 
   const namespace = deployed.namespace ?? app.namespace;
@@ -77,16 +68,11 @@ async function findProblem(
   }
 
   const change = `this update would revoke a token of ${app.name}`;
-  let pods: string[];
-  try {
-    pods = await listAffectedPods(cluster, secret, revocation);
-  } catch (error) {
-    const message = `${change}, and cannot check whether pods still use it: ${(error as Error).message}`;
-    if (isUpdating()) return `${message}. Fix this and run \`pulumi up\` again`;
-
-    createLog().warn(`${message}. The update checks again`);
-    return undefined;
-  }
+  const unknown = `${change}, and cannot check whether pods still use it`;
+  const users = await queryPods(cluster, unknown, formatOverrideHint(), (api) => listTokenUsers(api, secret));
+  const pods = users
+    .filter(({ hasPrevious, hasCurrent }) => (revocation.previous && hasPrevious) || (revocation.current && hasCurrent))
+    .map(({ name }) => name);
   if (pods.length === 0) return undefined;
 
   const fix = revocation.current
@@ -95,13 +81,7 @@ async function findProblem(
   return `${change} that these pods still use: ${formatNames(pods)}. ${fix}`;
 }
 
-async function listAffectedPods(
-  cluster: ClusterAccess,
-  secret: SecretReference,
-  { previous, current }: Revocation,
-): Promise<string[]> {
-  const users = await listTokenUsers(await connectForPreflight(cluster), secret);
-  return users
-    .filter(({ hasPrevious, hasCurrent }) => (previous && hasPrevious) || (current && hasCurrent))
-    .map(({ name }) => name);
+function formatOverrideHint(): string {
+  const runbook = formatDocsPath("runbooks/token-leaked.md#application-token");
+  return `To revoke a leaked token anyway, add ${allowedBy} to consul:gate.allowDeletion (${runbook})`;
 }
