@@ -110,7 +110,7 @@ function confineRejections(): void {
 function reportThroughLauncher(error: Error, message: string): void {
   void Promise.reject(error);
 
-  const print = (): void => console.error(`error: ${message}`);
+  const print = (): void => void process.stderr.write(`error: ${message}\n`);
   process.once("exit", print);
   setImmediate(() => void pulumi.log.debug("the error was sent").then(() => process.off("exit", print)));
 }
