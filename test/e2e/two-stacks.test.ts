@@ -4,7 +4,8 @@ import { useCleanups } from "../support/runner/cleanup";
 import { requireCluster } from "../support/e2e/prerequisites";
 import { scenarios } from "../support/scenarios/pods";
 import { callAgent, listRegistrations } from "../support/scenarios/pods/registrations";
-import { formatResult, toResult } from "../support/scenarios/pods/scenario";
+import { formatResult, observeFromPods, toResult } from "../support/scenarios/pods/scenario";
+import { labelledRollout } from "../support/scenarios/pods/workloads";
 import { consulNamespace, startTestbed, Testbed } from "../support/e2e/testbed";
 import { deployTwoStacks } from "../support/e2e/two-stacks";
 import { expectVerified, listChecks } from "../support/e2e/verify";
@@ -55,7 +56,7 @@ describe("discovery from pods, with servers on ECS, and agents and the cache in 
     assert.match(next.stdout, /^Rotate the management token of servers, to generation 3/, next.stderr);
   });
 
-  for (const scenario of scenarios) {
+  for (const scenario of [...scenarios, observeFromPods(labelledRollout)]) {
     const defineTest = scenario.core ? it : itInFullRun;
 
     defineTest(`meets its targets: ${scenario.name}`, async () => {

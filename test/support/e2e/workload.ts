@@ -32,6 +32,8 @@ export interface StockChanges {
   readonly container?: object;
   /** The same for the pod spec. */
   readonly pod?: object;
+  /** Added to the pods' labels. */
+  readonly labels?: Readonly<Record<string, string>>;
 }
 
 export const appNamespace = "shop";
@@ -154,7 +156,7 @@ export function buildStock(options: WorkloadOptions, changes: StockChanges = {})
       minReadySeconds: options.springDiscovery === "none" ? 12 : 0,
       strategy: { rollingUpdate: { maxSurge: 2, maxUnavailable: 0 } },
       selector: { matchLabels: labels },
-      template: { metadata: { labels }, spec },
+      template: { metadata: { labels: { ...labels, ...changes.labels } }, spec },
     },
   };
 }

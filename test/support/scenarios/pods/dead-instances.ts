@@ -45,6 +45,7 @@ async function crashAndWait(testbed: Testbed, description: string): Promise<Obse
 
 export const crashedContainer: ClusterEvent = {
   name: "A container crashes, and restarts",
+  core: true,
   // Otherwise it would be back before any check could notice.
   prepare: (testbed) => delayRestarts(testbed, 25),
   cleanUp: recreateStock,
@@ -57,6 +58,7 @@ export const crashedContainer: ClusterEvent = {
 export const repeatedCrash: ClusterEvent = {
   ...crashedContainer,
   name: "A container crashes a second time",
+  core: false,
   appliesTo: hasController,
   async prepare(testbed) {
     await delayRestarts(testbed, 10);
@@ -67,6 +69,7 @@ export const repeatedCrash: ClusterEvent = {
 export const springJarCrash: ClusterEvent = {
   ...crashedContainer,
   name: "The real Spring jar crashes",
+  core: false,
   appliesTo: (testbed) => hasController(testbed) && findJavaHome() !== undefined,
   prepare: async (testbed) => recreateStock(testbed, await installSpringJar(testbed)),
 };

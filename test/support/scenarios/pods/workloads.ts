@@ -81,6 +81,31 @@ export const applicationRollout: ClusterEvent = {
   targets: expectNoImpact,
 };
 
+/** Does with a light application what `chartRollout` does with the Spring jar, so the availability table omits it. */
+export const labelledRollout: ClusterEvent = {
+  ...applicationRollout,
+  name: "Rollout of an application that only the label connects",
+  core: true,
+  prepare: ({ deployment, kubectl }) =>
+    deployStock(kubectl, deployment, {
+      labels: { "consul-alicloud/app": "stock" },
+      container: { env: [], lifecycle: undefined },
+      pod: { readinessGates: undefined, terminationGracePeriodSeconds: undefined },
+    }),
+  async inject(testbed) {
+    const { targets } = await applicationRollout.inject(testbed);
+    const specs = (await testbed.kubectl.listPods(appNamespace, "app=stock")).map(({ spec }) => spec);
+
+    return {
+      targets: {
+        ...targets,
+        "the pods have the readiness gate": specs.every((spec) => spec?.readinessGates?.length === 1),
+        "the pods drain": specs.every((spec) => spec?.containers[0]?.lifecycle?.preStop !== undefined),
+      },
+    };
+  },
+};
+
 export const springJarRollout: ClusterEvent = {
   ...applicationRollout,
   name: "Rolling update of the real Spring jar",
