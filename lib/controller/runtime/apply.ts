@@ -8,7 +8,6 @@ import { catalogErrorPrefix, ControllerConfig, listNamespaceServices, matchesSer
 import type { Kubernetes } from "./kubernetes";
 import { canOwn, mayBecomeOwner } from "./match";
 import { Pod, summarizePod } from "./pod";
-import type { RecentReads } from "./recent-reads";
 
 export interface Clients {
   readonly config: ControllerConfig;
@@ -23,12 +22,18 @@ export interface NodeAddress {
 
 export class CatalogError extends Error {}
 
-/** @returns false if the action is outdated, and nothing has changed */
+/** Far less than a write blocks without a leader, so the action after such a write checks again. */
+const leaderCheckMs = 250;
+
+/**
+ * @param checkLeader from `createLeaderCheck`
+ * @returns false if the action is outdated, and nothing has changed
+ */
 export async function applyAction(
   clients: Clients,
   node: NodeAddress,
   action: Action,
-  reads: RecentReads,
+  checkLeader: () => Promise<void>,
 ): Promise<boolean> {
   const { agents, kubernetes } = clients;
   if ("pod" in action) {
@@ -37,8 +42,8 @@ export async function applyAction(
   }
 
   const { instance } = action.match;
-  await reads.share("leader", () => checkCatalog(agents, node));
-  if (!(await confirm(clients, node, action, reads))) return false;
+  await checkLeader();
+  if (!(await confirm(clients, node, action))) return false;
 
   switch (action.type) {
     case "add-check":
@@ -62,22 +67,25 @@ export async function applyAction(
 
 /**
  * Without a leader, a change blocks the agent, so that other services miss their heartbeats. With a revoked token, it
- * never reaches the catalog.
+ * never reaches the catalog. Consecutive actions share a success, because each check is a consistent read.
  */
-async function checkCatalog(agents: Agents, { ip, name }: NodeAddress): Promise<void> {
-  try {
-    await agents.checkLeader(ip, name);
-  } catch (error) {
-    throw new CatalogError(catalogErrorPrefix + (error as Error).message);
-  }
+export function createLeaderCheck(agents: Agents, { ip, name }: NodeAddress, now: () => number): () => Promise<void> {
+  let passedAt = -Infinity;
+
+  return async () => {
+    // The clock can be set back.
+    if (Math.abs(now() - passedAt) < leaderCheckMs) return;
+
+    try {
+      await agents.checkLeader(ip, name);
+    } catch (error) {
+      throw new CatalogError(catalogErrorPrefix + (error as Error).message);
+    }
+    passedAt = now();
+  };
 }
 
-async function confirm(
-  clients: Clients,
-  node: NodeAddress,
-  action: InstanceAction,
-  reads: RecentReads,
-): Promise<boolean> {
+async function confirm(clients: Clients, node: NodeAddress, action: InstanceAction): Promise<boolean> {
   const { instance } = action.match;
 
   if (action.type === "remove-check") {
@@ -90,8 +98,11 @@ async function confirm(
   }
 
   const substitute = action.type === "add-check" ? action.substitute : undefined;
-  if (substitute && !(await reads.share(substitute.uid, () => isCurrent(clients, substitute)))) return false;
-  if (!(await isOwnerCurrent(clients, node, action))) return false;
+  const [isSameSubstitute, isSameOwner] = await Promise.all([
+    substitute === undefined || isCurrent(clients, substitute),
+    isOwnerCurrent(clients, node, action),
+  ]);
+  if (!isSameSubstitute || !isSameOwner) return false;
 
   // Meanwhile, another pod may have registered the same ID.
   const instances = await clients.agents.readInstances(node.ip, { omitsChecks: action.type !== "deregister" });

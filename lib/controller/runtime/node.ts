@@ -1,7 +1,7 @@
 // The pods and instances of one node. It has one read or one batch of changes at a time, so a slow agent delays only its own.
 
 import { Action, describeAction } from "./action";
-import { applyAction, CatalogError, Clients } from "./apply";
+import { applyAction, CatalogError, Clients, createLeaderCheck } from "./apply";
 import { CheckHistory } from "./check-history";
 import { findCheck, isReadinessCheck } from "./checks";
 import { matchesService, ServicePatterns } from "./config";
@@ -9,7 +9,6 @@ import { isWaitingAtGate } from "./gate";
 import type { Instance } from "./instance";
 import { Match, matchInstances } from "./match";
 import { isStarting, Pod } from "./pod";
-import { RecentReads } from "./recent-reads";
 
 export interface Environment extends Clients {
   readonly now: () => number;
@@ -200,9 +199,9 @@ export class Node {
   }
 
   private async apply(actions: readonly Action[]): Promise<void> {
-    const { log, now } = this.environment;
+    const { agents, log, now } = this.environment;
     const { pods, podEvents } = this;
-    const reads = new RecentReads(now);
+    const checkLeader = createLeaderCheck(agents, this, now);
     let catalogError: CatalogError | undefined;
 
     for (const action of actions) {
@@ -214,7 +213,7 @@ export class Node {
         // Each of the other instances would wait as long for a leader, and delay the gates.
         if (catalogError && "match" in action) throw catalogError;
 
-        const isApplied = await applyAction(this.environment, this, action, reads);
+        const isApplied = await applyAction(this.environment, this, action, checkLeader);
         if (isApplied) log(`${this.name}: ${description}`);
         if (isApplied && action.type === "add-check") this.checks.forget(action.check.id);
 

@@ -4,7 +4,6 @@ import type { Instance } from "../../../../../lib/controller/runtime/instance";
 import type { Match } from "../../../../../lib/controller/runtime/match";
 import type { Action } from "../../../../../lib/controller/runtime/action";
 import type { PodObject } from "../../../../../lib/controller/runtime/pod-object";
-import { RecentReads } from "../../../../../lib/controller/runtime/recent-reads";
 import { buildContainer, buildPodObject, shop } from "../../../../support/controller/pod-objects";
 
 const node = { name: "node-1", ip: "10.0.0.1" };
@@ -39,7 +38,7 @@ async function apply(action: Action, pods: readonly PodObject[] | undefined, onA
     exists: () => true,
     isUp: refuse,
     readCatalog: refuse,
-    checkLeader: () => Promise.resolve(),
+    checkLeader: refuse,
     expireHeartbeat: record("expire"),
     addCheck: record("add"),
     removeCheck: record("remove"),
@@ -52,7 +51,7 @@ async function apply(action: Action, pods: readonly PodObject[] | undefined, onA
     { config: { agentPods: { namespace: "consul" }, agentPort: 8500, namespaces: [shop] }, agents, kubernetes },
     node,
     action,
-    new RecentReads(() => 0),
+    () => Promise.resolve(),
   );
   return writes;
 }

@@ -13,7 +13,7 @@ const object = buildPodObject({ name: "old", hostIp, ip: "10.1.0.1", containers,
 const pod = summarizePod(object, shop);
 const services = ["a", "b", "c"].map((ID) => ({ ID, Service: "orders", Address: pod.ip, Port: 8080 }));
 
-/** A node with three instances of a terminating pod. Every other pod has been deleted. */
+/** A node with three instances of a terminating pod. */
 async function startNode() {
   const state = { now: 0, hasLeader: true, hidden: [] as string[], onWrite: (): unknown => undefined };
   const refuse = () => Promise.reject(new Error("connection refused"));
@@ -34,7 +34,8 @@ async function startNode() {
     deregister: refuse,
     watch: () => () => undefined,
   };
-  const getPod = (_namespace: string, name: string) => Promise.resolve(name === pod.name ? object : undefined);
+  const podNames = new Set([pod.name]);
+  const getPod = (_namespace: string, name: string) => Promise.resolve(podNames.has(name) ? object : undefined);
   const node = new Node("node-1", hostIp, ["orders"], {
     config: { agentPods: { namespace: "consul" }, agentPort: 8500, namespaces: [shop] },
     agents,
@@ -56,7 +57,7 @@ async function startNode() {
     match,
     check: buildStoppingCheck(match.instance, pod),
   }));
-  return { state, node, advance, hides };
+  return { state, podNames, node, advance, hides };
 }
 
 describe("the controller's changes on one node", () => {
@@ -74,11 +75,31 @@ describe("the controller's changes on one node", () => {
     assert.deepEqual(state.hidden, ["a", "b", "c"]);
   });
 
-  it("end with the write during which the leader was lost", async () => {
+  it("end with the write during which the substitute was lost, however quick it is", async () => {
+    const { state, podNames, advance, hides } = await startNode();
+    const substitute = { ...pod, name: "next", uid: "next" };
+    podNames.add(substitute.name);
+    state.onWrite = () => podNames.delete(substitute.name);
+
+    await advance(hides.map((action) => ({ ...action, substitute })));
+    assert.deepEqual(state.hidden, ["a"]);
+  });
+
+  it("end with the write during which the leader was lost, even if the clock is set back", async () => {
+    for (const elapsedMs of [7000, -60_000]) {
+      const { state, advance, hides } = await startNode();
+      state.onWrite = () => Object.assign(state, { hasLeader: false, now: state.now + elapsedMs });
+
+      await advance(hides);
+      assert.deepEqual(state.hidden, ["a"]);
+    }
+  });
+
+  it("check for a leader again after a quarter of a second, although no write has blocked", async () => {
     const { state, advance, hides } = await startNode();
-    state.onWrite = () => Object.assign(state, { hasLeader: false, now: state.now + 7000 });
+    state.onWrite = () => Object.assign(state, { hasLeader: false, now: state.now + 125 });
 
     await advance(hides);
-    assert.deepEqual(state.hidden, ["a"]);
+    assert.deepEqual(state.hidden, ["a", "b"]);
   });
 });
