@@ -1,7 +1,7 @@
 // Finds application pods whose spec does not fit the stack's controller, or the lack of one. Pure.
 
 import type { V1Container, V1Pod } from "@kubernetes/client-node";
-import { injectedGateAnnotation } from "../../lib/apps/injection";
+import { injectedGateAnnotation, isWorker } from "../../lib/apps/injection";
 import { listsReadinessGate, NamespaceConfig, readinessGate } from "../../lib/controller/runtime/config";
 import { canOwn, matchContainers } from "../../lib/controller/runtime/match";
 import { listSecrets, summarizePod } from "../../lib/controller/runtime/pod";
@@ -12,11 +12,12 @@ import { getAppSecretName } from "../../lib/update/resource-names";
 import { groupBy } from "../../lib/util/collections";
 import { formatDocsPath } from "../../lib/util/hints";
 import type { Instance, Registrations } from "./catalog";
-import { findInjectedApp, isWorker } from "./labelled-pods";
+import { findInjectedApp } from "./labelled-pods";
 import {
   describeWorkloads,
   formatRecreateHint,
   hasComponent,
+  indexAgents,
   indexByAddress,
   isTerminating,
   listContainers,
@@ -33,9 +34,7 @@ export interface RegisteredPod {
 }
 
 export function listRegisteredPods({ consulNamespace, followed, instances, pods }: Registrations): RegisteredPod[] {
-  const agents = indexByAddress(
-    pods.filter((pod) => pod.metadata?.namespace === consulNamespace && hasComponent(pod, "agent")),
-  );
+  const agents = indexAgents({ consulNamespace, pods });
   const podsByAddress = indexByAddress(pods);
   const podsByNode = groupBy(pods, ({ status }) => status?.hostIP);
 
@@ -82,7 +81,7 @@ function needsGate(pod: V1Pod): boolean {
   return !isWorker(pod) && !isTerminating(pod) && !pod.spec?.containers.some(usesHooks);
 }
 
-function usesHooks({ startupProbe, livenessProbe, lifecycle }: V1Container): boolean {
+export function usesHooks({ startupProbe, livenessProbe, lifecycle }: V1Container): boolean {
   const words = [startupProbe, livenessProbe, lifecycle?.preStop].flatMap((handler) => handler?.exec?.command ?? []);
   return words.some((word) => word.includes("CONSUL_POD_HOOK"));
 }

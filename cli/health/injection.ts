@@ -27,8 +27,8 @@ export async function queryPolicies({
 
     const problem =
       (await findInjectionApiProblem(api, apiVersion)) ??
-      `the admission policy ${name} lacks its ${missing.join(", ")}, so a labelled pod can start without Consul. ` +
-        "Run `pulumi up --refresh`";
+      `the admission policy ${name} lacks its ${missing.join(", ")}, so a labelled pod is denied, or starts ` +
+        "without Consul. Run `pulumi up --refresh`";
     return { problems: [problem], toDo: [] };
   } catch (error) {
     // The objects are cluster-scoped, so a role for Consul's namespace cannot read them.

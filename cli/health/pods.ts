@@ -1,6 +1,6 @@
 import type { V1Container, V1Pod } from "@kubernetes/client-node";
 import { buildLabels } from "../../lib/kubernetes/labels";
-import { formatWorkload, getWorkload } from "../../lib/kubernetes/workload";
+import { formatWorkload, getWorkload, getWorkloadKey } from "../../lib/kubernetes/workload";
 import { groupBy } from "../../lib/util/collections";
 
 export function hasComponent({ metadata }: V1Pod, component: string): boolean {
@@ -9,6 +9,12 @@ export function hasComponent({ metadata }: V1Pod, component: string): boolean {
 
 export function indexByAddress(pods: readonly V1Pod[]): Map<string, V1Pod> {
   return new Map(pods.flatMap((pod) => listAddresses(pod).map((address) => [address, pod])));
+}
+
+/** The stack's agent pods, by their node's address. */
+export function indexAgents(cluster: { consulNamespace: string; pods: readonly V1Pod[] }): Map<string, V1Pod> {
+  const ownPods = cluster.pods.filter(({ metadata }) => metadata?.namespace === cluster.consulNamespace);
+  return indexByAddress(ownPods.filter((pod) => hasComponent(pod, "agent")));
 }
 
 export const listAddresses = ({ status }: V1Pod): string[] => status?.podIPs?.map(({ ip }) => ip) ?? [];
@@ -37,17 +43,12 @@ export function listPodSecrets(pod: V1Pod): string[] {
 }
 
 /** Returns a message for each workload, in which one pod stands for all. */
-export function describeWorkloads(pods: readonly V1Pod[], describe: (name: string, pod: V1Pod) => string): string[] {
-  const workloads = groupBy(
-    new Set(pods),
-    ({ metadata }) => `${metadata?.namespace} ${formatWorkload(getWorkload(metadata))}`,
-  );
-
-  return [...workloads.values()].flatMap(([first, ...others]) => {
+export function describeWorkloads<T>(pods: readonly V1Pod[], describe: (name: string, pod: V1Pod) => T): T[] {
+  return [...groupBy(new Set(pods), getWorkloadKey).values()].flatMap(([first, ...others]) => {
     if (first === undefined) return [];
 
     const count = others.length > 0 ? ` (and ${others.length} more of its workload)` : "";
-    return describe(`the pod ${formatPod(first)}${count}`, first);
+    return [describe(`the pod ${formatPod(first)}${count}`, first)];
   });
 }
 

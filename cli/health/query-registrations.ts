@@ -1,15 +1,28 @@
 import type { V1Pod } from "@kubernetes/client-node";
 import { ConsulClient, getAll } from "../../lib/consul/api/client";
 import { reservedServices } from "../../lib/consul/acl/logins";
-import { connectToApi } from "../../lib/kubernetes/api";
+import { matchesService } from "../../lib/controller/runtime/config";
+import { connectToApi, KubernetesApi } from "../../lib/kubernetes/api";
 import { KubernetesObject, ObjectCache } from "../../lib/kubernetes/object-cache";
+import { escapeControlCharacters } from "../../lib/util/escape";
+import type { PlainSettings } from "../../settings";
 import { listFollowedNamespaces } from "../../settings/controller";
 import { listInjectedApps } from "../../settings/injection";
 import { createDeployment, Deployment } from "../deployment/deployment";
 import { readAgentStacks } from "../deployment/servers-stack";
-import type { Instance } from "./catalog";
+import { AppFault, Instance, listServicePatterns } from "./catalog";
+import { queryMisplacedLabels } from "./misplaced-labels";
+import { findMissingApps, findMissingServices } from "./missing-services";
 import { queryVariables } from "./query-variables";
 import { findWrongRegistrations } from "./registrations";
+
+interface Comparison {
+  readonly missing: readonly AppFault[];
+  /** The other differences, each with its fix, and what could not be checked. */
+  readonly wrong: readonly string[];
+}
+
+type Connect = () => Promise<{ readonly api: KubernetesApi; readonly namespace: string }>;
 
 const maxListed = 25;
 
@@ -18,47 +31,84 @@ const maxListed = 25;
  * @returns each difference, and what could not be checked
  */
 export async function queryRegistrations(deployment: Deployment, servers: Deployment): Promise<string[]> {
-  const describeFailure = (error: unknown) => [`cannot compare the catalog with the pods: ${(error as Error).message}`];
-  const messages = await compare(deployment, servers).catch(describeFailure);
+  const missing: string[] = [];
+  const wrong: string[] = [];
+  const describeFailure = (error: unknown) => `cannot compare the catalog with the pods: ${(error as Error).message}`;
 
+  async function compare({ name, settings, kubernetes }: Deployment, prefix = ""): Promise<void> {
+    const connect: Connect = async () => {
+      const cluster = await kubernetes();
+      return { api: await connectToApi(cluster), namespace: cluster.namespace };
+    };
+
+    try {
+      const found = await compareRegistrations(name, settings, servers.consul, connect);
+      missing.push(
+        ...found.missing.map(({ message, fix }) => escapeControlCharacters(`${prefix}${message}. ${fix}`, "")),
+      );
+      wrong.push(...found.wrong.map((message) => prefix + message));
+    } catch (error) {
+      wrong.push(prefix + describeFailure(error));
+    }
+  }
+
+  await compare(deployment);
   try {
     const hasApps = (config: object): boolean => "consul:apps" in config || "consul:logins" in config;
     for (const stack of await readAgentStacks(deployment, hasApps)) {
-      const found = await compare(createDeployment(stack, deployment.options), servers).catch(describeFailure);
-      messages.push(...found.map((message) => `stack ${stack.name}: ${message}`));
+      await compare(createDeployment(stack, deployment.options), `stack ${stack.name}: `);
     }
   } catch (error) {
-    messages.push(...describeFailure(error));
+    wrong.push(describeFailure(error));
   }
 
-  if (messages.length <= maxListed) return messages;
-  return [...messages.slice(0, maxListed), `${messages.length - maxListed} more registrations differ from their pods`];
+  const omitted = wrong.splice(maxListed).length;
+  return [...missing, ...wrong, ...(omitted > 0 ? [`${omitted} more registrations differ from their pods`] : [])];
 }
 
-async function compare({ name, settings, kubernetes }: Deployment, servers: Deployment): Promise<string[]> {
+/** @throws if the catalog or the pods cannot be read */
+export async function compareRegistrations(
+  stackName: string,
+  settings: PlainSettings,
+  consul: ConsulClient,
+  connect: Connect,
+): Promise<Comparison> {
   const { agents, apps = [], logins } = settings;
-  if (agents?.platform !== "kubernetes" || (apps.length === 0 && logins === undefined)) return [];
+  if (apps.length === 0 && logins === undefined) return { missing: [], wrong: [] };
 
-  const services = await listServices(servers.consul);
+  const services = await listServices(consul);
   const expectsPods = logins !== undefined || apps.some(({ namespace }) => namespace !== undefined);
-  if (services.length === 0 && !expectsPods) return [];
+  if (agents?.platform !== "kubernetes" || (services.length === 0 && !expectsPods)) {
+    const patterns = apps.flatMap(listServicePatterns);
+    const ownServices = services.filter((service) => matchesService(patterns, service));
+    return { missing: findMissingApps(apps, await listInstances(consul, ownServices)), wrong: [] };
+  }
 
-  const cluster = await kubernetes();
-  const api = await connectToApi(cluster);
+  const { api, namespace: consulNamespace } = await connect();
   const podCache = new ObjectCache<V1Pod & KubernetesObject>(api, "/api/v1/pods");
   const pods = await podCache.poll();
-  const instances = await listInstances(servers.consul, services);
+  const instances = await listInstances(consul, services);
 
   const followed = listFollowedNamespaces(settings);
   const injected = listInjectedApps(settings);
-  const registrations = { stackName: name, consulNamespace: cluster.namespace, apps, followed, injected, instances };
-  const misdirected = await queryVariables(api, settings, { ...registrations, pods });
-  const suspected = findWrongRegistrations({ ...registrations, pods });
-  if (suspected.length === 0) return misdirected;
+  const first = { stackName, consulNamespace, apps, followed, injected, instances, pods };
+  const misplaced = await queryMisplacedLabels(api, first);
+  const misdirected = await queryVariables(api, settings, first);
+
+  const suspected = findWrongRegistrations(first);
+  const hasSuspects = suspected.length > 0 || findMissingServices(first).length > 0;
+  if (!hasSuspects) return { missing: misplaced, wrong: misdirected };
 
   // Leaves out the pods that started or stopped while the catalog was read.
-  const confirmed = new Set(findWrongRegistrations({ ...registrations, pods: await podCache.poll() }));
-  return [...misdirected, ...suspected.filter((message) => confirmed.has(message))];
+  const later = await podCache.poll();
+  const confirmed = new Set(findWrongRegistrations({ ...first, pods: later }));
+  const uids = new Set(pods.map(({ metadata }) => metadata.uid));
+  const remaining = later.filter(({ metadata }) => uids.has(metadata.uid));
+
+  return {
+    missing: [...misplaced, ...findMissingServices({ ...first, pods: remaining })],
+    wrong: [...misdirected, ...suspected.filter((message) => confirmed.has(message))],
+  };
 }
 
 async function listServices(consul: ConsulClient): Promise<string[]> {

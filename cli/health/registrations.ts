@@ -2,17 +2,25 @@
 
 import type { V1Pod } from "@kubernetes/client-node";
 import { isIP } from "net";
-import { listAppServices, listWritableServices } from "../../lib/consul/acl/applications";
+import { isWorker } from "../../lib/apps/injection";
 import { shellQuote } from "../../lib/consul/commands";
-import { matchesService } from "../../lib/controller/runtime/config";
+import { listsReadinessGate, matchesService } from "../../lib/controller/runtime/config";
 import { hasPodEnded, isPodReady } from "../../lib/kubernetes/pod";
-import { groupBy } from "../../lib/util/collections";
 import { escapeControlCharacters } from "../../lib/util/escape";
 import { getAppSecretName } from "../../lib/update/resource-names";
 import { findMissingGates, findUnfollowedGates, findUnnoticedHangs, listRegisteredPods } from "./app-pods";
-import type { App, Registrations } from "./catalog";
-import { findUnconnectedPods, isWorker } from "./labelled-pods";
-import { formatPod, getOwner, hasComponent, indexByAddress, listAddresses, listPodSecrets } from "./pods";
+import { App, groupPodsByApp, listServicePatterns, Registrations } from "./catalog";
+import { findInjectedApp, formatWorkerHint } from "./labelled-pods";
+import {
+  describeWorkloads,
+  formatPod,
+  formatRecreateHint,
+  getOwner,
+  indexAgents,
+  indexByAddress,
+  listAddresses,
+} from "./pods";
+import { findShortDrains } from "./short-drains";
 
 /** An application whose token some pod has. */
 interface RunningApp extends App {
@@ -30,26 +38,21 @@ export function findWrongRegistrations(all: Registrations): string[] {
   const registered = listRegisteredPods(current);
 
   const messages = [
-    ...findUnconnectedPods(current),
     ...findInstancesWithoutPod(apps, current),
     ...apps.flatMap((app) => findUnregisteredPods(app, current)),
     ...findUnfollowedGates(current),
     ...findUnnoticedHangs(current, registered),
     ...findMissingGates(current, registered),
+    ...findShortDrains(current, registered),
   ];
   return messages.map((message) => escapeControlCharacters(message, ""));
 }
 
 function listRunningApps({ apps, instances, pods }: Registrations): RunningApp[] {
   const services = [...new Set(instances.map(({ service }) => service))];
-  const uses = pods.flatMap((pod) => listPodSecrets(pod).map((secret) => ({ pod, secret })));
-  const usesBySecret = groupBy(uses, ({ pod, secret }) => `${pod.metadata?.namespace}/${secret}`);
 
-  return apps.flatMap((app) => {
-    const ownPods = usesBySecret.get(`${app.namespace}/${getAppSecretName(app.name)}`)?.map(({ pod }) => pod);
-    if (ownPods === undefined) return [];
-
-    const patterns = listWritableServices({ ...app, services: listAppServices(app) });
+  return [...groupPodsByApp(apps, pods)].map(([app, ownPods]) => {
+    const patterns = listServicePatterns(app);
     const ownServices = new Set(services.filter((service) => matchesService(patterns, service)));
     return { ...app, pods: new Set(ownPods), ownServices };
   });
@@ -60,9 +63,7 @@ function findInstancesWithoutPod(
   { stackName, consulNamespace, instances, pods }: Registrations,
 ): string[] {
   const podsByAddress = indexByAddress(pods);
-  const agents = indexByAddress(
-    pods.filter((pod) => pod.metadata?.namespace === consulNamespace && hasComponent(pod, "agent")),
-  );
+  const agents = indexAgents({ consulNamespace, pods });
 
   return instances.flatMap(({ nodeAddress, service, id, address, isPassing }) => {
     const agent = agents.get(nodeAddress);
@@ -79,7 +80,7 @@ function findInstancesWithoutPod(
   });
 }
 
-function findUnregisteredPods(app: RunningApp, { instances }: Registrations): string[] {
+function findUnregisteredPods(app: RunningApp, { instances, injected }: Registrations): string[] {
   const ownInstances = instances.filter(({ service }) => app.ownServices.has(service));
   // An instance can also have its node's address, or a name that starts with its pod's.
   const hosts = new Set(
@@ -90,15 +91,32 @@ function findUnregisteredPods(app: RunningApp, { instances }: Registrations): st
 
   const ownPods = [...app.pods].filter((pod) => !isWorker(pod));
   const registering = new Set(ownPods.filter(isRegistered).flatMap((pod) => getOwner(pod)?.uid ?? []));
-  const shouldRegister = (pod: V1Pod): boolean => app.preset === "spring" || registering.has(getOwner(pod)?.uid ?? "");
+  const hasRegisteredReplica = (pod: V1Pod): boolean => registering.has(getOwner(pod)?.uid ?? "");
+  const shouldRegister = (pod: V1Pod): boolean => app.preset === "spring" || hasRegisteredReplica(pod);
+  const unregistered = ownPods.filter((pod) => isPodReady(pod) && shouldRegister(pod) && !isRegistered(pod));
 
-  return ownPods
-    .filter((pod) => isPodReady(pod) && shouldRegister(pod) && !isRegistered(pod))
-    .map((pod) => {
-      const command = `kubectl -n ${app.namespace} delete pod ${pod.metadata?.name}`;
-      const fix = getOwner(pod) ? `run \`${command}\`` : "recreate it";
-      return `the pod ${formatPod(pod)} is ready, but not registered. If it should be, ${fix}`;
-    });
+  // If it registers nothing, its replacement would never become ready. A rollout keeps it until then.
+  const gainsGate = (pod: V1Pod): boolean =>
+    !listsReadinessGate(pod.spec) && findInjectedApp(pod, injected)?.drainSeconds !== undefined;
+  const isUnsafeToDelete = (pod: V1Pod): boolean => gainsGate(pod) && !hasRegisteredReplica(pod);
+
+  return [
+    ...describeWorkloads(unregistered.filter(isUnsafeToDelete), describeUngatedPod),
+    ...unregistered.filter((pod) => !isUnsafeToDelete(pod)).map(describeUnregisteredPod),
+  ];
+}
+
+function describeUngatedPod(name: string, pod: V1Pod): string {
+  return (
+    `${name} is ready, but not registered, and its replacement will wait at the readiness gate until it is. ` +
+    `${formatWorkerHint(pod)}. ${formatRecreateHint(pod)} if it should register`
+  );
+}
+
+function describeUnregisteredPod(pod: V1Pod): string {
+  const command = `kubectl -n ${pod.metadata?.namespace} delete pod ${pod.metadata?.name}`;
+  const fix = getOwner(pod) ? `run \`${command}\`` : "recreate it";
+  return `the pod ${formatPod(pod)} is ready, but not registered. If it should be, ${fix}`;
 }
 
 function buildTokenCommand(app: App | undefined, stackName: string): string {

@@ -13,6 +13,7 @@ import type { Preflight } from "../update-guard";
 import { formatPods, listAffectedPods } from "./affected-pods";
 import type { ClusterAccess } from "./cluster";
 import { connectForPreflight, isInOtherCluster, waitForFingerprint } from "./cluster-guard";
+import { checkAddedGates } from "./readiness-gate-guard";
 
 type ApiVersion = KubernetesAgentsSettings["injection"]["apiVersion"];
 
@@ -28,14 +29,17 @@ export function buildPolicyAnnotations(apps: readonly InjectedApp[]): Record<str
   return { [appsAnnotation]: apps.map(getKey).join(",") };
 }
 
-/** Rejects an update that would remove an application from the policy while pods have its label, or that lacks the API. */
+/** Rejects a change of the policy that would break the replacements of running pods, or for which the API is missing. */
 export function createInjectionPreflight(cluster: ClusterAccess): Preflight {
   const { agents, gate } = cluster.settings;
   const apps = listInjectedApps(cluster.settings);
   const apiVersion = apps.length > 0 && agents?.platform === "kubernetes" ? agents.injection.apiVersion : undefined;
 
   async function check(state: ClusterState): Promise<void> {
-    if (!gate.allowDeletion?.includes(allowedBy)) await checkRemovedApps(cluster, state, apps);
+    if (!gate.allowDeletion?.includes(allowedBy)) {
+      await checkRemovedApps(cluster, state, apps);
+      await checkAddedGates(cluster, state, apps);
+    }
     if (apiVersion !== undefined) await checkApi(cluster, state, apiVersion);
   }
 

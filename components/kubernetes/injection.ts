@@ -40,7 +40,7 @@ export function createInjection(
   const policy = new Policy(name, { metadata: policyMetadata, spec: mutating }, { parent, dependsOn: controller });
   const binding = new Binding(`${name}-binding`, { metadata, spec: { policyName: policy.metadata.name } }, { parent });
 
-  // A new application's label is accepted only once it has an effect.
+  // It denies a pod that the other policy has not connected.
   const validation = new ValidatingAdmissionPolicy(
     `${name}-labels`,
     { metadata: policyMetadata, spec: validating },

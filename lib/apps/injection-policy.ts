@@ -1,6 +1,6 @@
 // The admission policies behind the label, in CEL. A mutating policy cannot deny a pod with a message of its own, so it
-// skips a pod with an invalid label, and a validating policy denies that. Some of CEL's features are avoided on purpose:
-// see docs/contributing/assumptions/kubernetes.md.
+// skips a pod with an invalid label, and a validating policy denies any that is left unconnected. Some of CEL's features
+// are avoided on purpose: see docs/contributing/assumptions/kubernetes.md.
 import { readinessGate } from "../controller/runtime/config";
 import { appLabel, containerLabel, InjectedApp, injectedGateAnnotation, roleLabel, workerRole } from "./injection";
 import { accessConfigMapSuffix, tokenSecretSuffix } from "./object-names";
@@ -32,13 +32,20 @@ const maxGraceSeconds = 86_400;
 /** The API server drops a message of more than 5 KiB. */
 const maxListedApps = 50;
 
-/** The API server evaluates each variable when it is first used. */
-const target: Expressions = {
+const namespaceIndex = "[request.namespace]";
+
+/** Those of both policies. The API server evaluates each variable when it is first used. */
+const variables: Expressions = {
+  app: `object.metadata.labels['${appLabel}']`,
+  containerNames: "object.spec.containers.map(c, string(c.name))",
   // A static pod must not refer to a Secret, and the API server has its own error for a pod without containers.
   isExempt: `object.metadata.?annotations[?'kubernetes.io/config.mirror'].hasValue()
     || !has(object.spec.containers) || object.spec.containers == null || size(object.spec.containers) == 0`,
-  secret: `variables.app + '${tokenSecretSuffix}'`,
   configMap: `variables.app + '${accessConfigMapSuffix}'`,
+};
+
+const target: Expressions = {
+  secret: `variables.app + '${tokenSecretSuffix}'`,
   tokenHolders: `object.spec.containers
     .filter(c, c.?env.orValue([]).exists(e, e.?valueFrom.secretKeyRef.name.orValue('') == variables.secret))
     .map(c, c.name)`,
@@ -114,7 +121,7 @@ const validations = [
   {
     expression: "variables.app in variables.apps",
     messageExpression: `'the label ${appLabel}=' + variables.app + ' names no application in the namespace '
-      + request.namespace + '. Add it to consul:apps in the Consul stack, or use one of '
+      + request.namespace + '. Add one to consul:apps in the Consul stack, under a name of its own, or use one of '
       + (size(variables.apps) > ${maxListedApps} ? 'those listed there' : 'these: ' + variables.apps.join(', '))`,
   },
   {
@@ -126,6 +133,14 @@ const validations = [
     expression: `object.metadata.labels[?'${roleLabel}'].orValue('${workerRole}') == '${workerRole}'`,
     messageExpression: `'the label ${roleLabel} must be ${workerRole}. Remove it if the pod registers a service'`,
   },
+  // The API server loads each policy on its own, so this one can know an application that the other does not.
+  {
+    expression: `variables.isExempt || object.spec.containers.exists(c,
+      c.?envFrom.orValue([]).exists(e, e.?configMapRef.name.orValue('') == variables.configMap)
+      && c.?env.orValue([]).exists(e, e.name == 'CONSUL_HTTP_TOKEN'))`,
+    messageExpression: `'the mutating policy has not connected this pod to ' + variables.app + '. Try again in a few '
+      + 'seconds. If this persists, run pulumi up --refresh on the Consul stack'`,
+  },
 ];
 
 /** @param apps at least one */
@@ -136,10 +151,6 @@ export function buildInjectionPolicies(apps: readonly InjectedApp[]): InjectionP
     Object.fromEntries(own.map((app) => [app.name, app.drainSeconds ?? 0])),
   );
 
-  const variables: Expressions = {
-    app: `object.metadata.labels['${appLabel}']`,
-    containerNames: "object.spec.containers.map(c, string(c.name))",
-  };
   const common = {
     // An unconnected pod has no readiness gate, so it would replace a connected one.
     failurePolicy: "Fail",
@@ -159,6 +170,16 @@ export function buildInjectionPolicies(apps: readonly InjectedApp[]): InjectionP
   };
 }
 
+/** The inverse of `buildInjectionPolicies`. @param mutating a spec from the state, which any release may have stored */
+export function readPolicyApps(mutating: unknown): InjectedApp[] {
+  const stored = (mutating as Partial<PolicySpec> | undefined)?.variables?.find(({ name }) => name === "drains");
+  const json = stored?.expression.replace(namespaceIndex, "") ?? "{}";
+
+  return Object.entries(JSON.parse(json) as Record<string, Record<string, number>>).flatMap(([namespace, drains]) =>
+    Object.entries(drains).map(([name, seconds]) => ({ name, namespace, drainSeconds: seconds || undefined })),
+  );
+}
+
 function listNamespaces(apps: readonly InjectedApp[]): string[] {
   return [...new Set(apps.map(({ namespace }) => namespace))].sort();
 }
@@ -166,7 +187,7 @@ function listNamespaces(apps: readonly InjectedApp[]): string[] {
 /** Renders an expression that describes the applications of the pod's namespace. */
 function selectByNamespace(apps: readonly InjectedApp[], describe: (apps: InjectedApp[]) => object): string {
   const entries = listNamespaces(apps).map((name) => [name, describe(apps.filter((app) => app.namespace === name))]);
-  return `${JSON.stringify(Object.fromEntries(entries))}[request.namespace]`;
+  return JSON.stringify(Object.fromEntries(entries)) + namespaceIndex;
 }
 
 /** Selectors apply before any expression, so no other pod can be rejected or slowed. */

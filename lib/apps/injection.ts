@@ -25,6 +25,22 @@ export interface InjectedApp {
   readonly drainSeconds: number | undefined;
 }
 
+/** The client library's V1Pod fits this too. */
+interface PodRole {
+  readonly metadata?: { readonly labels?: Readonly<Record<string, string>> };
+  readonly spec?: { readonly restartPolicy?: string };
+}
+
+/** As a Job's pod does. */
+export function runsToCompletion({ spec }: PodRole): boolean {
+  return (spec?.restartPolicy ?? "Always") !== "Always";
+}
+
+/** Whether it is not expected to register, by the policy's rule. */
+export function isWorker(pod: PodRole): boolean {
+  return pod.metadata?.labels?.[roleLabel] === workerRole || runsToCompletion(pod);
+}
+
 /** The name of both policies and their bindings. It is cluster-wide, and another stack may use another namespace. */
 export function getPolicyName(consulNamespace: string): string {
   return `consul-apps.${consulNamespace}`;

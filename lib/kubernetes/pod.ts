@@ -45,6 +45,7 @@ export interface PodSpec {
   readonly imagePullSecrets?: readonly Reference[];
   readonly readinessGates?: readonly { readonly conditionType: string }[];
   readonly hostNetwork?: boolean;
+  readonly restartPolicy?: string;
   readonly priorityClassName?: string;
   readonly nodeName?: string;
   readonly affinity?: {

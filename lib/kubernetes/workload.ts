@@ -7,6 +7,8 @@ export interface Workload {
   readonly name: string;
 }
 
+type PodMetadata = Partial<Pick<ObjectMeta, "namespace" | "name" | "labels" | "ownerReferences">>;
+
 /** These name their ReplicaSets NAME-HASH, so finding them needs no permission to read those. */
 const replicaSetOwners = [
   { apiVersion: "argoproj.io/v1alpha1", kind: "Rollout", hashLabel: "rollouts-pod-template-hash" },
@@ -14,7 +16,7 @@ const replicaSetOwners = [
 ];
 
 /** A pod without a controller is its own workload. */
-export function getWorkload(pod: Partial<Pick<ObjectMeta, "name" | "labels" | "ownerReferences">> = {}): Workload {
+export function getWorkload(pod: PodMetadata = {}): Workload {
   const owner = pod.ownerReferences?.find(({ controller }) => controller);
   if (owner === undefined) return { apiVersion: "v1", kind: "Pod", name: pod.name ?? "" };
   if (owner.kind !== "ReplicaSet") return owner;
@@ -35,4 +37,9 @@ export function getQualifiedKind({ apiVersion, kind }: Workload): string {
 export function formatWorkload(workload: Workload): string {
   const isBuiltIn = ["v1", "apps/v1", "batch/v1"].includes(workload.apiVersion);
   return `${isBuiltIn ? `${workload.kind.toLowerCase()}s` : getQualifiedKind(workload)}/${workload.name}`;
+}
+
+/** The same for the pods of one workload, across its revisions. */
+export function getWorkloadKey({ metadata }: { readonly metadata?: PodMetadata }): string {
+  return `${metadata?.namespace} ${formatWorkload(getWorkload(metadata))}`;
 }

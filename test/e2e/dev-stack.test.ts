@@ -44,7 +44,10 @@ describe("the dev stack, with servers and agents in one Kubernetes cluster", fun
   });
 
   it("passes verify", async () => {
-    assert.deepEqual(listChecks(await expectVerified(stacks, "dev"), "warning"), []);
+    const warnings = listChecks(await expectVerified(stacks, "dev"), "warning");
+
+    // Only the full run still has the workload.
+    assert.deepEqual(isFullRun ? warnings : warnings.filter((line) => !line.startsWith("applications:")), []);
   });
 
   for (const pod of [server, agent]) {

@@ -112,11 +112,11 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
   }
 
   /** @returns the command's output */
-  async function followStep(heading: string, flags = ""): Promise<string> {
+  async function followStep(heading: string, flags = "", adapt = (line: string) => line): Promise<string> {
     const { command, output } = readStep(heading);
     const printed = await run(`${command} ${flags}`);
 
-    for (const line of output) assert.match(printed, toPattern(line));
+    for (const line of output) assert.match(printed, toPattern(adapt(line)));
     return printed;
   }
 
@@ -232,9 +232,12 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
     await run("git init --quiet");
     await commit();
     assert.doesNotMatch(await followStep("3. Deploy"), /backups do not work/);
+    // The tutorial lists no application.
+    const verify = () => followStep("4. Verify", "", (line) => line.replace("1 warning", "2 warnings"));
     // On a starved host, a hop can fail for longer than the default timeout.
-    const printed = await eventually("the deployment is not verified", () => followStep("4. Verify"), 600);
+    const printed = await eventually("the deployment is not verified", verify, 600);
 
+    assert.match(printed, /^warning +applications +these applications have no passing instance.*: orders$/m);
     assert.match(printed, /^ok +controller /m);
     assert.match(printed, /^ok +alerts /m);
     await waitForResources([]);

@@ -1,5 +1,6 @@
 import { deepEqual, equal, ok } from "assert/strict";
 import { FixtureRun, runFixture } from "../../cli/offline/fixtures";
+import { readPolicyApps } from "../../lib/apps/injection-policy";
 import { applyToJson, Change } from "../support/program/setting-changes";
 
 const apps = [
@@ -35,6 +36,11 @@ describe("consul:agents.injection", () => {
       ],
     );
     equal(readDrains(objects), '{"shop":{"orders":25,"reports":0},"web":{"edge":10}}');
+    deepEqual(readPolicyApps(objects[0]?.inputs.spec), [
+      { name: "orders", namespace: "shop", drainSeconds: 25 },
+      { name: "reports", namespace: "shop", drainSeconds: undefined },
+      { name: "edge", namespace: "web", drainSeconds: 10 },
+    ]);
   });
 
   it("drains none without the controller", async () => {

@@ -9,7 +9,7 @@ import { connectToApi, KubernetesApi } from "../../lib/kubernetes/api";
 import { useCleanups } from "../support/runner/cleanup";
 import { isFullRun } from "../support/runner/scope";
 import { findToolOrSkip } from "../support/runner/tools";
-import { applyInjection } from "../support/system/injection";
+import { applyInjection, buildInjectionObjects } from "../support/system/injection";
 import { Kube, startControlPlane } from "../support/system/kube";
 import { generatePod, TestContainer, TestPod } from "../support/system/generated-pods";
 import { describeCommands } from "./injection/commands";
@@ -203,6 +203,28 @@ describe("the label consul-alicloud/app", function () {
     }
     await rejects(admit(buildPod({ ...orders, "consul-alicloud/container": "x" })), /=x names no container .*: app$/);
     await rejects(admit(buildPod({ ...orders, "consul-alicloud/role": "job" })), /role must be worker/);
+  });
+
+  it("denies a pod while only the validating policy has its application", async () => {
+    const added = buildPod({ "consul-alicloud/app": "added" });
+    const envFrom = [{ configMapRef: { name: "added-consul-access" } }];
+    const env = tokenEnvironment({ secretName: "added-consul-token", key: "token" });
+    const withFields = (fields: Partial<TestContainer>) => ({
+      ...added,
+      spec: { containers: [container("a", fields)] },
+    });
+
+    const objects = buildInjectionObjects([...apps, { name: "added", namespace: "shop", drainSeconds: 10 }]);
+    await kube.apply(objects.filter(({ kind }) => kind.startsWith("Validating")));
+    await kube.waitFor("the complete manifest is admitted", () => admit(withFields({ env, envFrom })));
+
+    for (const pod of [added, withFields({ env }), withFields({ envFrom })]) {
+      await rejects(admit(pod), /has not connected this pod to added\. Try again/);
+    }
+
+    await kube.apply(objects);
+    const admitted = await kube.waitFor("the pod is admitted", () => admit(added));
+    equal(listConnected(admitted, "added").length, 1);
   });
 
   it("leaves an invalid pod to the API server's own error", async () => {

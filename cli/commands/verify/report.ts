@@ -22,7 +22,7 @@ export const hops = [
 ] as const;
 
 /** These are reported last, and only for a deployment that has them. */
-export const optionalHops = ["controller", "injection", "alerts"] as const;
+export const optionalHops = ["controller", "injection", "applications", "alerts"] as const;
 
 export type Hop = (typeof hops)[number] | (typeof optionalHops)[number];
 

@@ -22,6 +22,7 @@ import { checkAgentDns, checkClusterDns } from "./dns";
 import { listEndpoints } from "../../health/endpoints";
 import { checkInjection } from "./injection";
 import { readClusterTime } from "./kubernetes";
+import { checkApplications } from "./missing-services";
 import { checkNetwork } from "./network";
 import { startPods } from "./pods";
 import { HopCheck, completeChecks, fail, toReport, warn } from "./report";
@@ -86,6 +87,7 @@ async function runChecks(context: Context, { nodes, progress }: VerifyOptions): 
   const agents = network.usableAgents.slice(0, 2);
   if (!context.signal.aborted) checks.push(...(await checkController(context)));
   if (!context.signal.aborted) checks.push(...(await checkInjection(context)));
+  if (!hasFailure(network.checks) && !context.signal.aborted) checks.push(...(await checkApplications(context)));
   if (context.alertSenders && !context.signal.aborted) {
     progress("sending a test alert", true);
     checks.push(await checkAlerts(context.alertSenders));

@@ -58,6 +58,35 @@ export function describeInjectionGuard(stack: GuardedStack): void {
       match(output, /delete the pods that still wait for it: shop\/labelled/);
     });
 
+    it("cannot add the gate to a pod that registers nothing, until that is a worker", async () => {
+      const reader = { name: "reader", namespace: "shop" };
+      const withApp = (app: object) => ({ agents: { controller, injection }, apps: [orders, app] });
+      const buildPod = (labels: object, spec = {}) => ({
+        ...pod,
+        metadata: { ...pod.metadata, name: "reader", labels: { "consul-alicloud/app": "reader", ...labels } },
+        spec: { ...pod.spec, ...spec },
+      });
+      const running = buildPod({}, { nodeName: "node" });
+      await deploy(withApp(reader));
+      await applyInjection(stack.kube, [{ ...reader, drainSeconds: undefined }]);
+
+      await stack.kube.apply([buildPod({})]);
+      configure({ ...withApp({ ...reader, preset: "spring" }), raftMultiplier: 2 });
+      await expectRejection(stack.project, /gate to new pods of reader, but .* ready: shop\/reader\. .*role=worker/);
+
+      // This cluster has no agent.
+      await stack.kube.objects.delete(running);
+      await stack.kube.apply([running]);
+      const error = /cannot check whether shop\/reader register: no agent is ready\. .*role=worker/;
+      await expectRejection(stack.project, error, { inPreview: false });
+
+      await stack.kube.apply([buildPod({ "consul-alicloud/role": "worker" }, running.spec)]);
+      await deploy(withApp({ ...reader, services: ["reader"] }));
+
+      await stack.kube.objects.delete(running, undefined, undefined, 0);
+      await deploy({ agents: { injection }, apps: [orders] });
+    });
+
     itInFullRun("keeps its objects when the API version changes, and then blocks no other update", async () => {
       const settings = { agents: { injection: { enabled: true } }, apps: [orders] };
       await whileUnreachable(async () => {

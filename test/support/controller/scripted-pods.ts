@@ -59,11 +59,14 @@ export class ScriptedPods {
   }
 
   /** Starts one replica, and waits until it is ready. */
-  async startController(tokens: NamespaceConfig["tokens"], checkout = programDir): Promise<ControllerProcess> {
+  startController(tokens: NamespaceConfig["tokens"], checkout = programDir): Promise<ControllerProcess> {
+    return this.startControllerFor([{ ...shop, tokens }], checkout);
+  }
+
+  async startControllerFor(namespaces: readonly NamespaceConfig[], checkout = programDir): Promise<ControllerProcess> {
     const { cluster, kube, core } = this;
     const address = `${reservePrefix()}.1`;
     const name = `controller-${address.replaceAll(".", "-")}`;
-    const namespaces = [{ ...shop, tokens }];
     const config = { agentPods: { namespace: account.namespace }, agentPort: ports.http, namespaces };
 
     const api = cluster.api(await cluster.waitForLeader());
@@ -80,7 +83,9 @@ export class ScriptedPods {
       consulToken: SecretID,
       apiServer: { url: server, ca: Buffer.from(caData, "base64").toString(), token: status?.token ?? "" },
     });
-    process.once("exit", () => controller.child.kill());
+    const kill = (): void => void controller.child.kill();
+    process.once("exit", kill);
+    controller.child.once("exit", () => process.off("exit", kill));
     await eventually("the controller is not ready", async () => equal((await controller.get("/ready")).status, 200));
     return controller;
   }

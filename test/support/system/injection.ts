@@ -5,11 +5,7 @@ import { connectToApi, hasStatus } from "../../../lib/kubernetes/api";
 import type { Kube } from "./kube";
 import type { Manifest } from "./kube-objects";
 
-/**
- * Applies the admission policies, and waits until they are in effect for the first application, whose namespace must exist.
- * @returns the objects
- */
-export async function applyInjection(kube: Kube, apps: readonly [InjectedApp, ...InjectedApp[]]): Promise<Manifest[]> {
+export function buildInjectionObjects(apps: readonly InjectedApp[]): Manifest[] {
   const { mutating, validating } = buildInjectionPolicies(apps);
   const policyName = getPolicyName("consul");
   const build = (version: string, kind: string, spec: object) => ({
@@ -18,12 +14,20 @@ export async function applyInjection(kube: Kube, apps: readonly [InjectedApp, ..
     metadata: { name: policyName },
     spec,
   });
-  const objects = [
+  return [
     build("v1beta1", "MutatingAdmissionPolicy", mutating),
     build("v1beta1", "MutatingAdmissionPolicyBinding", { policyName }),
     build("v1", "ValidatingAdmissionPolicy", validating),
     build("v1", "ValidatingAdmissionPolicyBinding", { policyName, validationActions: ["Deny"] }),
   ];
+}
+
+/**
+ * Applies the admission policies, and waits until they are in effect for the first application, whose namespace must exist.
+ * @returns the objects
+ */
+export async function applyInjection(kube: Kube, apps: readonly [InjectedApp, ...InjectedApp[]]): Promise<Manifest[]> {
+  const objects = buildInjectionObjects(apps);
   await kube.apply(objects);
 
   const api = await connectToApi({ kubeconfig: kube.kubeconfigFile });

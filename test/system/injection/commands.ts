@@ -39,7 +39,7 @@ function build(apiVersion: string, kind: string, name: string, fields: object = 
   return { apiVersion, kind, metadata: { name, namespace }, ...fields };
 }
 
-/** Replaces the cluster's policies, and deletes them in its last test. */
+/** Replaces the cluster's policies. */
 export function describeCommands(getKube: () => Kube): void {
   describe("in the commands", () => {
     let kube: Kube;
@@ -160,7 +160,7 @@ export function describeCommands(getKube: () => Kube): void {
       await kube.objects.delete(binding);
     });
 
-    it("fails verify and status once someone has deleted its bindings", async () => {
+    it("fails verify and status from when someone deletes its bindings until they are restored", async () => {
       for (const binding of policies.filter(({ kind }) => kind.endsWith("Binding"))) await kube.objects.delete(binding);
 
       await expectVerify(/fail: .* ledger \(.*environment, token, readiness gate.*\nfail: .* admitted in strict$/);
@@ -168,6 +168,9 @@ export function describeCommands(getKube: () => Kube): void {
         (await getStatus()).problems.join(),
         /lacks its MutatingAdmissionPolicyBinding, ValidatingAdmissionPolicyBinding, so/,
       );
+
+      await kube.apply(policies);
+      deepEqual(await getStatus(), { problems: [], toDo: [] });
     });
   });
 }

@@ -1,6 +1,7 @@
 import type { V1Pod } from "@kubernetes/client-node";
 import { deepEqual, equal, match } from "assert/strict";
 import type { Instance, Registrations } from "../../../../cli/health/catalog";
+import { findUnconnectedPods } from "../../../../cli/health/labelled-pods";
 import { findWrongRegistrations } from "../../../../cli/health/registrations";
 import { tokenEnvironment } from "../../../../components/kubernetes/app-access";
 import { buildControllerFields } from "../../../../components/kubernetes/app-environment";
@@ -161,23 +162,64 @@ describe("a registered pod without the readiness gate", () => {
 });
 
 describe("a labelled pod", () => {
-  const apps = [{ name: "orders", namespace: "shop", services: [] }];
+  const orders = { name: "orders", namespace: "shop", services: ["orders"], drainSeconds: 10 };
 
-  it("is named with the reason why it is not connected", () => {
-    const explain = (namespace: string, changes: Partial<Registrations>) =>
-      find([buildPod({}, {}, { labels, namespace })], true, [], changes).join();
-
-    match(
-      explain("shop", { apps, injected }),
-      /was created\. Run `kubectl -n shop rollout restart deployments\/orders`$/,
-    );
-    match(explain("shop", { apps }), /consul:agents.injection is off/);
-    match(explain("web", { apps, injected }), /no such application in its namespace/);
-  });
+  function explain(namespace: string, apps: Registrations["apps"], container = {}): string {
+    const pod = buildPod({ containers: [container] }, {}, { labels: { [appLabel]: apps[0]?.name }, namespace });
+    const registrations = { stackName: "prod", consulNamespace: "consul", followed: [], injected: [], instances: [] };
+    return findUnconnectedPods({ ...registrations, apps, pods: [pod] })[0]?.fix ?? "";
+  }
 
   it("is not named if it has the token or the environment, whatever added it", () => {
     for (const container of [{ env }, { envFrom: [{ configMapRef: { name: "orders-consul-access" } }] }]) {
-      deepEqual(find([buildPod({ containers: [container] }, {}, { labels })], false), []);
+      equal(explain("shop", [orders], container), "");
     }
+  });
+
+  it("gets a name that is free and valid if its own is taken", () => {
+    const taken = { ...orders, name: "orders-web", namespace: undefined };
+    match(explain("web", [orders, taken]), /add `{ name: orders-web-2, namespace: web, services: \[orders-web-2\] }`/);
+    match(
+      explain("web", [{ ...orders, name: "a".repeat(63), services: [] }]),
+      /add `{ name: a{61}-2, namespace: web }`/,
+    );
+  });
+
+  it("needs only another label once that application exists", () => {
+    const preview = { ...orders, name: "orders-web", namespace: "web" };
+    match(explain("web", [orders, preview]), /calls for orders: set the label and the service's name to orders-web /);
+  });
+});
+
+describe("a pod whose application drains for 20 s", () => {
+  const apps = [{ name: "orders", namespace: "shop", services: ["orders"], drainSeconds: 20 }];
+  const instances = [{ ...instance, hasOnlySpringHeartbeat: false }];
+  const run = (...command: string[]) => ({ exec: { command } });
+
+  function explain(preStop: object | undefined, spec = {}): string | undefined {
+    const containers = [
+      { name: "sidecar", lifecycle: { preStop: { sleep: { seconds: 60 } } } },
+      { name: "app", env, lifecycle: { preStop } },
+    ];
+    const pod = buildPod({ ...buildControllerFields(20).pod, containers, ...spec });
+    return /, but its (.*?)\. /.exec(find([pod], true, instances, { apps }).join())?.[1];
+  }
+
+  it("is not named if it sleeps as long, or has the hooks", () => {
+    const hooks = [{ sleep: { seconds: 20 } }, run("/bin/sleep", "1m"), run("sh", "-c", "sleep 15s; a; sleep 5.5")];
+    for (const preStop of [...hooks, containerHooks.lifecycle.preStop]) equal(explain(preStop), undefined);
+  });
+
+  it("is named if its hook is shorter, unknown or missing, although a sidecar sleeps", () => {
+    equal(explain(run("sh", "-c", "sleep 19")), "container app sleeps for 19 s in preStop");
+    equal(explain(undefined), "container app has no preStop hook");
+
+    for (const preStop of [run("/stop.sh"), run("sh", "-c", "sleep $DELAY"), { httpGet: { port: 8080 } }]) {
+      equal(explain(preStop), "container app has a preStop hook that shows no sleep");
+    }
+  });
+
+  it("is named if it has no grace period", () => {
+    equal(explain(undefined, { terminationGracePeriodSeconds: 0 }), "grace period is 0 s");
   });
 });

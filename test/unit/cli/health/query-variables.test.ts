@@ -45,7 +45,7 @@ async function query(container: object, { count = 1, hasCache = true, instances 
   };
 
   const settings = { agents: { platform: "kubernetes", cache: { enabled: hasCache } } } as PlainSettings;
-  const apps = [{ name: "orders", namespace: "shop", services: [] }];
+  const apps = [{ name: "orders", namespace: "shop", services: [], drainSeconds: 10 }];
   const messages = await queryVariables(api, settings, { consulNamespace: "consul", apps, instances, pods });
   return { text: messages.join("\n"), requests };
 }

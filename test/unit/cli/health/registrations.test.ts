@@ -8,8 +8,8 @@ import { buildLabels } from "../../../../lib/kubernetes/labels";
 const nodeAddress = "10.0.0.1";
 const [first, second] = ["10.244.0.1", "10.244.0.2"];
 const apps = [
-  { name: "orders", namespace: "shop", services: [], preset: "spring" },
-  { name: "billing", namespace: "shop", services: ["bill*"] },
+  { name: "orders", namespace: "shop", services: [], preset: "spring", drainSeconds: 10 },
+  { name: "billing", namespace: "shop", services: ["bill*"], drainSeconds: 10 },
 ] as const;
 
 /** As the API server sends it: JSON, and not an instance of the client's class. */

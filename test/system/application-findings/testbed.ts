@@ -1,0 +1,273 @@
+// A real API server with the admission policies, real agents and the real controller. Only the kubelet is scripted.
+import * as k8s from "@kubernetes/client-node";
+import { deepEqual, equal, fail, ok } from "assert/strict";
+import { execFile } from "child_process";
+import { mkdirSync, writeFileSync } from "fs";
+import { join } from "path";
+import { isDeepStrictEqual, promisify } from "util";
+import { checkInjection } from "../../../cli/commands/verify/injection";
+import type { Deployment } from "../../../cli/deployment/deployment";
+import { queryRegistrations } from "../../../cli/health/query-registrations";
+import { listAccessConfigMaps } from "../../../components/kubernetes/app-environment";
+import { appLabel } from "../../../lib/apps/injection";
+import { buildAppRules, listAppServices } from "../../../lib/consul/acl/applications";
+import { connectToApi, KubernetesApi } from "../../../lib/kubernetes/api";
+import { buildLabels } from "../../../lib/kubernetes/labels";
+import { isPodReady } from "../../../lib/kubernetes/pod";
+import { getAppSecretName } from "../../../lib/update/resource-names";
+import { parseSettings } from "../../../settings";
+import { listFollowedNamespaces } from "../../../settings/controller";
+import { listInjectedApps } from "../../../settings/injection";
+import type { ControllerProcess } from "../../support/controller/process";
+import { ScriptedKubelet } from "../../support/controller/scripted-kubelet";
+import { ScriptedPods } from "../../support/controller/scripted-pods";
+import { eventually } from "../../support/harness/health";
+import type { TestCluster } from "../../support/local/cluster";
+import { buildInjectionObjects } from "../../support/system/injection";
+import { ignoreNotFound, Kube } from "../../support/system/kube";
+import type { Manifest } from "../../support/system/kube-objects";
+
+export interface StackChanges {
+  readonly apps?: readonly object[];
+  readonly hasController?: boolean;
+  readonly hasInjection?: boolean;
+}
+
+/** A Deployment. By default, it is `shop/orders`, with one pod that has the label and registers. */
+export interface Workload {
+  readonly name?: string;
+  readonly namespace?: string;
+  readonly replicas?: number;
+  readonly ownLabels?: Record<string, string>;
+  readonly labels?: Record<string, string>;
+  readonly annotations?: Record<string, string>;
+  /** See ScriptedKubelet. */
+  readonly variables?: Record<string, string>;
+  readonly container?: Partial<k8s.V1Container>;
+  readonly sidecars?: readonly string[];
+  readonly spec?: Partial<k8s.V1PodSpec>;
+}
+
+export const orders = { name: "orders", namespace: "shop", services: ["orders"] };
+export const labelled = { [appLabel]: orders.name };
+
+const image = "example:1";
+const scriptedLabel = "scripted";
+const agentNames = ["agent-1", "agent-2"];
+const timeoutSeconds = 45;
+
+function buildSettings({ apps = [orders], hasController = true, hasInjection = true }: StackChanges) {
+  const injection = { enabled: hasInjection, apiVersion: "v1beta1" };
+  return parseSettings({
+    environment: "dev",
+    serversStack: "organization/consul/servers",
+    cluster: { context: "test" },
+    agents: { platform: "kubernetes", controller: { enabled: hasController }, injection },
+    apps,
+  });
+}
+
+export class Testbed {
+  settings = buildSettings({ apps: [], hasInjection: false });
+  private readonly core: k8s.CoreV1Api;
+  private readonly kubelet: ScriptedKubelet;
+  private readonly grants = new Map<string, { policyId: string; token: string }>();
+  private readonly workloads = new Map<string, Manifest>();
+  private controller: ControllerProcess | undefined;
+
+  private constructor(
+    readonly kube: Kube,
+    readonly cluster: TestCluster,
+    readonly api: KubernetesApi,
+    private readonly scriptedPods: ScriptedPods,
+    private readonly kubectl: string,
+  ) {
+    this.core = kube.kubeconfig.makeApiClient(k8s.CoreV1Api);
+    this.kubelet = new ScriptedKubelet(kube, cluster, scriptedLabel);
+  }
+
+  static async start(kube: Kube, cluster: TestCluster, kubectl: string): Promise<Testbed> {
+    const api = await connectToApi({ kubeconfig: kube.kubeconfigFile });
+    const scriptedPods = await ScriptedPods.setUp(kube, cluster);
+    const build = (kind: string, name: string): Manifest => ({ apiVersion: "v1", kind, metadata: { name } });
+    await kube.apply([build("Namespace", "consul"), build("Namespace", "preview"), build("Node", "virtual")]);
+
+    // Kubernetes would otherwise clear the Ready condition of their pods.
+    const conditions = [{ type: "Ready", status: "True", lastHeartbeatTime: new Date() }];
+    for (const name of [...agentNames, "virtual"]) {
+      await api("PATCH", `/api/v1/nodes/${name}/status`, { status: { conditions } });
+    }
+
+    const testbed = new Testbed(kube, cluster, api, scriptedPods, kubectl);
+    for (const name of agentNames) await testbed.createOwnPod("agent", name, { nodeName: name, hostNetwork: true });
+    await testbed.createOwnPod("controller", "controller", { nodeName: "agent-1" });
+    return testbed;
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all([this.kubelet.stop(), this.controller?.kill()]);
+  }
+
+  /** Does for the applications what `pulumi up` does. */
+  async deployStack(changes: StackChanges = {}): Promise<void> {
+    const settings = buildSettings(changes);
+    if (isDeepStrictEqual(settings, this.settings)) return;
+    const wasFollowed = listFollowedNamespaces(this.settings);
+    this.settings = settings;
+
+    await this.applyAccess();
+    if (!isDeepStrictEqual(listFollowedNamespaces(settings), wasFollowed)) await this.restartController();
+    await this.applyPolicies();
+  }
+
+  async restartController(): Promise<void> {
+    await this.stopController();
+    const namespaces = listFollowedNamespaces(this.settings);
+    if (namespaces.length > 0) this.controller = await this.scriptedPods.startControllerFor(namespaces);
+  }
+
+  async stopController(): Promise<void> {
+    await this.controller?.kill();
+  }
+
+  /** Applies it, and waits until its newest pods run. */
+  async deploy(workload: Workload = {}): Promise<void> {
+    const manifest = buildDeployment(workload);
+    const { namespace = "", name } = manifest.metadata;
+    const before = new Set((await this.listPods()).map(({ metadata }) => metadata?.uid));
+    this.workloads.set(`${namespace}/${name}`, manifest);
+    await this.kube.apply([manifest]);
+
+    await this.waitFor("the Deployment has no new pod", async () =>
+      ok((await this.listPods()).some(({ metadata, status }) => !before.has(metadata?.uid) && status?.podIP)),
+    );
+  }
+
+  async removeWorkloads(): Promise<void> {
+    for (const manifest of this.workloads.values()) await this.kube.objects.delete(manifest);
+    this.workloads.clear();
+    await this.waitFor("pods remain", async () => equal((await this.listPods()).length, 0));
+  }
+
+  async listPods(): Promise<k8s.V1Pod[]> {
+    const selectors = { labelSelector: scriptedLabel, fieldSelector: "metadata.namespace!=consul" };
+    return (await this.core.listPodForAllNamespaces(selectors)).items;
+  }
+
+  /** What `status` lists about the applications. */
+  queryStatus(): Promise<string[]> {
+    const kubernetes = () => Promise.resolve({ kubeconfig: this.kube.kubeconfigFile, namespace: "consul" });
+    const consul = this.cluster.createDirectClient();
+    const deployment = { name: "prod", project: "test", settings: this.settings, kubernetes, consul } as Deployment;
+    return queryRegistrations(deployment, deployment);
+  }
+
+  expectFinding(pattern: RegExp): Promise<string> {
+    return this.waitFor("status lacks the finding", async () => {
+      const findings = await this.queryStatus();
+      return findings.find((finding) => pattern.test(finding)) ?? fail(`${pattern} is not in:\n${findings.join("\n")}`);
+    });
+  }
+
+  /** Waits until every pod is ready, and `status` lists nothing. */
+  async expectNoFinding(): Promise<void> {
+    await this.waitFor("a pod is not ready", async () => ok((await this.listPods()).every(isPodReady)));
+    await this.waitFor("status has a finding", async () => deepEqual(await this.queryStatus(), []));
+  }
+
+  /** Runs the finding's kubectl command. No kubelet serves `exec`, so the agent's command runs on this host. */
+  async runCommand(finding: string): Promise<string> {
+    const [, command = "false"] = /`(kubectl [^`]*)`/.exec(finding) ?? [];
+    const directory = join(this.cluster.tempDir, "bin");
+    const shims = {
+      consul: `exec '${this.cluster.consul}' "$@"`,
+      kubectl: `[ "$3" = exec ] || exec '${this.kubectl}' "$@"
+        case $5 in ${agentNames.map((name) => `${name}) address=${this.cluster.api(name).address};;`).join(" ")} esac
+        shift 8; CONSUL_HTTP_ADDR=$address exec "$@"`,
+    };
+    mkdirSync(directory, { recursive: true });
+    for (const [name, script] of Object.entries(shims)) {
+      writeFileSync(join(directory, name), `#!/bin/sh -eu\n${script}\n`, { mode: 0o755 });
+    }
+
+    const env = { PATH: `${directory}:${process.env.PATH}`, KUBECONFIG: this.kube.kubeconfigFile, HOME: directory };
+    return (await promisify(execFile)("sh", ["-c", command], { env })).stdout;
+  }
+
+  waitFor<T>(label: string, check: () => Promise<T>): Promise<T> {
+    return eventually(label, check, timeoutSeconds);
+  }
+
+  private async createOwnPod(component: string, name: string, spec: object): Promise<void> {
+    const metadata = { name, namespace: "consul", labels: { ...buildLabels(component), [scriptedLabel]: name } };
+    const pod = { apiVersion: "v1", kind: "Pod", metadata, spec: { containers: [{ name: "consul", image }], ...spec } };
+    await this.waitFor("the namespace has no service account", () => this.kube.apply([pod]));
+  }
+
+  private async applyAccess(): Promise<void> {
+    const consul = this.cluster.api("server-1");
+
+    for (const app of this.settings.apps ?? []) {
+      const policy = { Name: app.name, Rules: buildAppRules({ ...app, services: listAppServices(app) }).join("\n") };
+      const known = this.grants.get(app.name);
+      const { ID } = await consul.put<{ ID: string }>(known ? `acl/policy/${known.policyId}` : "acl/policy", policy);
+      const token =
+        known?.token ?? (await consul.put<{ SecretID: string }>("acl/token", { Policies: [{ ID }] })).SecretID;
+      this.grants.set(app.name, { policyId: ID, token });
+
+      if (app.namespace === undefined) continue;
+      const metadata = { name: getAppSecretName(app.name), namespace: app.namespace };
+      await this.kube.apply([{ apiVersion: "v1", kind: "Secret", metadata, stringData: { token } }]);
+    }
+
+    for (const { name, namespace, data } of listAccessConfigMaps(this.settings, { name: "consul", opts: {} })) {
+      await this.kube.apply([{ apiVersion: "v1", kind: "ConfigMap", metadata: { name, namespace }, data }]);
+    }
+  }
+
+  private async applyPolicies(): Promise<void> {
+    const { api, kube, settings } = this;
+    const apps = listInjectedApps(settings);
+    const objects = buildInjectionObjects(apps);
+
+    if (apps.length > 0) await kube.apply(objects);
+    else for (const object of objects) await kube.objects.delete(object).catch(ignoreNotFound);
+
+    const run = { runName: "consul-verify-1", timeoutSeconds: 0, signal: new AbortController().signal };
+    await this.waitFor("the policies are not in effect", async () => {
+      const checks = await checkInjection({ ...run, api, namespace: "consul", settings });
+      deepEqual(
+        checks.filter(({ status }) => status !== "ok"),
+        [],
+      );
+
+      // Nor are those of the last settings.
+      for (const namespace of ["shop", "preview"].filter((name) => !apps.some((app) => app.namespace === name))) {
+        const pod = { metadata: { name: "a", labels: labelled }, spec: { containers: [{ name: "app", image }] } };
+        const { body } = await api("POST", `/api/v1/namespaces/${namespace}/pods?dryRun=All`, pod);
+        ok(!body.includes(getAppSecretName(orders.name)));
+      }
+    });
+  }
+}
+
+function buildDeployment(workload: Workload): Manifest {
+  const { name = orders.name, namespace = orders.namespace, replicas = 1, labels = labelled, annotations } = workload;
+  const { ownLabels, variables = { SERVICE: orders.name }, container = {}, sidecars = [], spec } = workload;
+
+  const env = [...Object.entries(variables).map(([name, value]) => ({ name, value })), ...(container.env ?? [])];
+  const containers = [...sidecars.map((name) => ({ name, image })), { name: "app", image, ...container, env }];
+  const matchLabels = { [scriptedLabel]: name };
+  const template = {
+    metadata: { labels: { ...matchLabels, ...labels }, annotations },
+    spec: { nodeName: "agent-1", containers, ...spec },
+  };
+
+  const metadata = { name, namespace, labels: ownLabels };
+  return {
+    apiVersion: "apps/v1",
+    kind: "Deployment",
+    metadata,
+    spec: { replicas, selector: { matchLabels }, template },
+  };
+}
