@@ -8,6 +8,7 @@ import { listsReadinessGate } from "../../lib/controller/runtime/config";
 import { listSecrets } from "../../lib/controller/runtime/pod";
 import type { PodObject } from "../../lib/controller/runtime/pod-object";
 import type { Pod } from "../../lib/kubernetes/pod";
+import { readDeployedTokens } from "../../lib/update/guards/app-tokens";
 import { ClusterState, listStored } from "../../lib/update/guards/state";
 import { getAppSecretName } from "../../lib/update/resource-names";
 import { formatDocsPath } from "../../lib/util/hints";
@@ -31,7 +32,9 @@ export async function checkAddedGates(
   const deployed = readPolicyApps(listStored(state, "MutatingAdmissionPolicy")[0]?.inputs?.spec);
   const wasGated = ({ name, namespace }: InjectedApp): boolean =>
     deployed.some((app) => app.name === name && app.namespace === namespace && app.drainSeconds !== undefined);
-  const added = apps.filter((app) => app.drainSeconds !== undefined && !wasGated(app));
+  // No pod has the token of a new application, and its cluster may not exist yet.
+  const existing = apps.filter(({ name }) => readDeployedTokens(state, name) !== undefined);
+  const added = existing.filter((app) => app.drainSeconds !== undefined && !wasGated(app));
   if (added.length === 0) return;
 
   const names = formatNames(added.map(({ name }) => name));

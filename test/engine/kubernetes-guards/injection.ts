@@ -87,6 +87,13 @@ export function describeInjectionGuard(stack: GuardedStack): void {
       await deploy({ agents: { injection }, apps: [orders] });
     });
 
+    itInFullRun("gives the gate to a new application although the cluster cannot be queried", async () => {
+      await deploy({ agents: { controller, injection }, apps: [orders] });
+      await whileUnreachable(async () => void (await deploy({ agents: { controller, injection }, apps })));
+
+      await deploy({ agents: { injection }, apps: [orders] });
+    });
+
     itInFullRun("keeps its objects when the API version changes, and then blocks no other update", async () => {
       const settings = { agents: { injection: { enabled: true } }, apps: [orders] };
       await whileUnreachable(async () => {
