@@ -13,10 +13,9 @@ import { ClusterState, listStored } from "../../lib/update/guards/state";
 import { getAppSecretName } from "../../lib/update/resource-names";
 import { formatDocsPath } from "../../lib/util/hints";
 import { listFollowedNamespaces } from "../../settings/controller";
-import { createLog, isUpdating } from "../lifecycle";
-import { formatPods, listAffectedPods } from "./affected-pods";
+import { createLog } from "../lifecycle";
+import { formatPods, listAffectedPods, queryPods } from "./affected-pods";
 import type { ClusterAccess } from "./cluster";
-import { connectForPreflight } from "./cluster-guard";
 
 const workerLabel = `${roleLabel}=${workerRole}`;
 const overrideHint = "If they will register, add injection to consul:gate.allowDeletion for this update";
@@ -56,23 +55,15 @@ export async function checkAddedGates(
 }
 
 async function checkRegistered(cluster: ClusterAccess, pods: readonly Pod[], change: string): Promise<void> {
-  const { settings } = cluster;
   const fix =
     `If they register nothing, first redeploy them with the label ${workerLabel} ` +
     `(${formatDocsPath("reference/injection.md#pods-that-register-nothing")}). ${overrideHint}`;
 
-  let unregistered: Pod[];
-  try {
-    const api = await connectForPreflight(cluster);
+  const unknown = `${change}, and cannot check whether ${formatPods(pods)} register`;
+  const unregistered = await queryPods(cluster, unknown, fix, async (api) => {
     const { namespace } = await cluster.getKubectlOptions();
-    unregistered = await listUnregisteredPods(api, namespace, listFollowedNamespaces(settings), pods);
-  } catch (error) {
-    const message = `${change}, and cannot check whether ${formatPods(pods)} register: ${(error as Error).message}`;
-    if (isUpdating()) throw new Error(`${message}. ${fix}`);
-
-    createLog().warn(`${message}. The update checks again`);
-    return;
-  }
+    return listUnregisteredPods(api, namespace, listFollowedNamespaces(cluster.settings), pods);
+  });
   if (unregistered.length === 0) return;
 
   throw new Error(
