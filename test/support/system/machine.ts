@@ -637,11 +637,10 @@ async function createMachine(
       ...guestGoEnv,
     ];
     const limited = ["timeout", "-k", "5", String(timeout), "bash", "-c", command];
-    return execute(
-      "nsenter",
-      ["-t", String(init), "-a", "-r", "-w", "--", "env", "-i", ...environment, ...limited],
-      input,
-    );
+    // A shutdown stops every process before it kills them. An nsenter that has forked would stop with its child and never
+    // reap it, which keeps the guest from exiting. So a shell forks instead.
+    const inGuest = ["/bin/sh", "-c", '"$@"; exit $?', "sh", "/usr/bin/env", "-i", ...environment, ...limited];
+    return execute("nsenter", ["-t", String(init), "-a", "-r", "-w", "--no-fork", "--", ...inGuest], input);
   };
 
   const machine: Machine = {
