@@ -111,6 +111,7 @@ const table = {
   },
   "system/example-kustomize": { tier: "release", needs: ["kubernetes", "kubectl", "helm"] },
   "system/doctor-kubernetes": { tier: "release", needs: ["kubernetes"] },
+  "system/application-findings": { tier: "release", needs: ["kubernetes", "kubectl"] },
   "system/injection": { tier: "release", needs: ["kubernetes"] },
   "system/site": { tier: "full", needs: ["chromium"] },
   "system/kube-servers": { tier: "full", needs: ["kubernetes"] },
