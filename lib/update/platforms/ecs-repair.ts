@@ -2,6 +2,7 @@
 // fails saves no tags, so after a revert only the instance knows that it has another configuration.
 
 import { Blocker, getSamples, isConsulDown, ProbeResult, QuorumPassed, Server } from "../../consul/quorum";
+import type { UserData } from "../../instance/user-data";
 import { serverSnapshotDirs } from "../../snapshots/snapshots";
 import type { CheckResult } from "../../transport/quorum-gate";
 import { Host, NonRetryableError } from "../../transport/transport";
@@ -71,9 +72,17 @@ async function repairStoppedInstance(update: EcsUpdate, host: Host): Promise<str
   const userData = await update.getUserData(host.name);
   if (userData === undefined) return `${host.name} is waiting for its configuration`;
 
-  await prepareRepair(update, host);
-  await runStep(update, steps.startStoppedInstance, host, userData);
+  await startIfStoppedByUpdate(update, host.name, userData);
   return `${host.name} is starting with the desired configuration`;
+}
+
+/** @returns whether it was started, with this user data */
+export async function startIfStoppedByUpdate(update: EcsUpdate, server: string, userData: UserData): Promise<boolean> {
+  const host = (await update.transport.list()).find(({ name }) => name === server);
+  if (host === undefined || !(await isStoppedByUpdate(update, host))) return false;
+
+  await prepareRepair(update, host);
+  return runStep(update, steps.startStoppedInstance, host, userData);
 }
 
 const downWarning = "is not running Consul, and has another configuration: applying the desired one now";
@@ -122,7 +131,7 @@ export async function repairSkippedServer(
     const userData = await update.getUserData(server);
     if (host === undefined || userData === undefined || hasOtherAddress(update, host)) return;
 
-    if (await isStoppedByUpdate(update, host)) await runStep(update, steps.startStoppedInstance, host, userData);
+    await startIfStoppedByUpdate(update, server, userData);
     if (host.status !== "Running") return;
 
     const { unit = "", installed } = getSamples(await probeHost(update, host)).at(-1) ?? {};

@@ -24,6 +24,7 @@ import {
   repairSkippedServer,
   sendMissingPrograms,
   snapshotBeforeRepair,
+  startIfStoppedByUpdate,
 } from "./ecs-repair";
 
 /** @param userData returns the desired user data, by server */
@@ -105,6 +106,8 @@ export async function updateServer(
 
   if (effect === "reload") {
     await prepareRotation(update, oldTags, server);
+    // A reload has no gate that would start the instance.
+    if (!gate.isSkipped(server) && (await startIfStoppedByUpdate(update, server, userData))) return;
   } else if (isDown) {
     log.info(`${server}: Consul is not running, so the instance is safe to stop`);
     await snapshotBeforeRepair(update, server, deployedVersion);

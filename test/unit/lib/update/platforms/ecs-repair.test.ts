@@ -229,6 +229,21 @@ describe("the repair of ECS servers", () => {
     equal(cloud.storedUserData.get("i-consul-2"), encodeUserData(desired));
   });
 
+  it("starts it too if its own change needs only a reload", async () => {
+    cloud.instances["consul-2"] = { status: "Stopped" };
+    cloud.storedUserData.set("i-consul-2", encodeUserDataForStop(failed));
+    const newTags = getConfigTags(desired);
+    const oldTags = { ...newTags, "consul-config": "earlier" };
+
+    await updateServer(
+      createUpdate(),
+      "consul-2",
+      { oldTags, newTags, stoppingInputs: [], providerWillStart: false },
+      desired,
+    );
+    deepEqual(cloud.changes, ["start consul-2"]);
+  });
+
   it("removes what a failed update has left for the next restart or the next boot of a healthy server", async () => {
     cloud.instances["consul-1"] = { installed: "bad" };
     cloud.storedUserData.set("i-consul-2", encodeUserData(failed));
