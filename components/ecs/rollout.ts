@@ -5,6 +5,7 @@ import { revokeTokens } from "../../lib/consul/commands";
 import type { Tags } from "../../lib/instance/tags";
 import { UserData } from "../../lib/instance/user-data";
 import { getRolloutTarget, RolloutTarget } from "../../lib/consul/versions/upgrade";
+import { discountUnusedVersion } from "../../lib/update/guards/unused-version";
 import {
   checkTargetChange,
   convergeServers,
@@ -71,7 +72,8 @@ export class EcsRollout {
   /** @throws if the instance cannot be updated in one step */
   async checkChange(change: InstanceChange, oldTags: Tags, warn: (message: string) => void): Promise<void> {
     const { update } = this;
-    checkTargetChange(update, change.server, oldTags);
+    const deployedTags = await onlyInUpdate(() => discountUnusedVersion(update, change.server, oldTags));
+    checkTargetChange(update, change.server, deployedTags ?? oldTags);
 
     const problem =
       (await onlyInUpdate(() => checkLiveChange(change, () => update.transport.list(), this.args.cloud, warn))) ??

@@ -1,7 +1,7 @@
 // Every row of the table in docs/operations/change-and-upgrade.md, with the real engine, booted servers and the
 // protection of prod. The agents' row needs Kubernetes nodes, and is in e2e/day-two. Each test can run by itself.
 import { deepEqual, equal, match, notEqual } from "assert/strict";
-import { readFileSync } from "fs";
+import { readFileSync, writeFileSync } from "fs";
 import { serverPlacements } from "../support/e2e/cluster";
 import { setDaysLeft } from "../support/engine/certificates";
 import { requirePulumi } from "../support/engine/project";
@@ -168,7 +168,7 @@ describe("every kind of change, on instances in prod", function () {
       ];
       const table = "table ip fault { chain input { type filter hook input priority 0; iifname eth0 drop; }; }\n";
       await machine.run("cat >/run/fault.nft", { input: table });
-      await machine.run("install -D /dev/stdin /run/systemd/system/consul.service.d/fault.conf", {
+      await machine.run("cd /run/systemd/system && mkdir consul.service.d && cat >consul.service.d/fault.conf", {
         input: dropIn.join("\n"),
       });
       match(await failUp(), /failed to update consul-1 .*has no leader.*add consul-1 to consul:gate.skip/);
@@ -238,12 +238,17 @@ describe("every kind of change, on instances in prod", function () {
     });
   }
 
-  it("applies a new Consul version", async () => {
+  it("applies a new Consul version, and rejects its revert even without a preview", async () => {
     const version = pickNewerVersion(testedVersion);
     const binary = patchVersion(readFileSync(await resolveTestedConsul()), testedVersion, version);
-    editSettings(stack, { version, downloadSha256: stack.network.mirror.publish(version, binary) });
+    const revert = editSettings(stack, { version, downloadSha256: stack.network.mirror.publish(version, binary) });
 
     assertOnAll(await applySettings(stack), "restarts Consul");
     for (const machine of listMachines(stack)) match(await machine.run("consul version"), new RegExp(version));
+
+    const upgraded = readFileSync(stack.project.stackFile);
+    revert();
+    match(await failUp(), /cannot downgrade Consul/);
+    writeFileSync(stack.project.stackFile, upgraded);
   });
 });

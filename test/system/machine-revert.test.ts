@@ -1,9 +1,12 @@
 import { deepEqual, match } from "assert/strict";
 import { requirePulumi } from "../support/engine/project";
 import { useCleanups } from "../support/runner/cleanup";
+import { testedVersion } from "../support/runner/consul-binary";
+import { describeInFullRun } from "../support/runner/scope";
 import { createEcsStack, EcsStack } from "../support/system/ecs-stack";
 import { requireMachines } from "../support/system/machines-available";
 import { assertSettled, editSettings, listMachines } from "../support/system/stack-changes";
+import { pickNewerVersion } from "../support/system/versions";
 
 describe("a change that crashes Consul, on instances in prod", function () {
   this.timeout("20m").bail(true);
@@ -48,5 +51,26 @@ describe("a change that crashes Consul, on instances in prod", function () {
 
     await assertSettled(stack);
     deepEqual(await readPids(), pids);
+  });
+});
+
+describeInFullRun("a first deployment whose Consul version has no download", function () {
+  this.timeout("20m");
+  const defer = useCleanups();
+
+  it("fails with the download's error, and then accepts an earlier version", async function () {
+    await requirePulumi(this);
+    await requireMachines(this);
+    const stack = await createEcsStack(defer);
+    const { project } = stack;
+
+    const revert = editSettings(stack, { version: pickNewerVersion(testedVersion), "gate.waitMinutes": 1 });
+    match(await project.expectFailure(project.up), /consul-install: cannot fetch/);
+
+    revert();
+    match(await project.expectFailure("pulumi preview -s prod"), /cannot downgrade.*--skip-preview/);
+    await project.expectSuccess(project.up);
+
+    await assertSettled(stack);
   });
 });

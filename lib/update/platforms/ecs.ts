@@ -72,7 +72,12 @@ export async function listUrgentServers(update: EcsUpdate): Promise<string[]> {
 /** Rejects a skipped step of an upgrade or a rotation. It sends no request, so a preview can call it. */
 export function checkTargetChange({ settings, gate }: EcsUpdate, server: string, oldTags: Tags): void {
   const error = validateTargetChange(oldTags, getRolloutTarget(settings));
-  if (error !== undefined && !gate.isSkipped(server)) throw new Error(`cannot update ${server}: ${error}`);
+  if (error === undefined || gate.isSkipped(server)) return;
+
+  const hint = error.startsWith("cannot downgrade")
+    ? ". If the first deployment could not install it, run `pulumi up --skip-preview`, which checks that on the servers"
+    : "";
+  throw new Error(`cannot update ${server}: ${error}${hint}`);
 }
 
 export async function updateServer(

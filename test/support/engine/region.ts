@@ -190,6 +190,7 @@ function simulateCommand(region: Region, id: string, command: Command): CommandR
   if (script === "instance/quorum.sh") return { output: simulateQuorumProbe(region, instance, Number(first)) };
   if (script === "instance/certificate.sh" && first === "dates") return { output: fakeCertificateDates() };
   if (script === "instance/upload.sh") return { output: fakeUploadKey() };
+  if (script === "diagnostics/unused-version.sh") return { output: "" };
   if (script === "scripts/request.sh") return { output: fakeRequestOutput };
   const output = region.scriptOutputs?.[script];
   if (output !== undefined) return { output };

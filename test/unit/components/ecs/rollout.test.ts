@@ -46,6 +46,7 @@ function describeCommand(instanceIds: readonly string[], command: Command): stri
   if (summary.startsWith("instance/upload.sh")) return `upload to ${servers}`;
   if (summary.startsWith("instance/grow.sh")) return `${summary} on ${servers}`;
   if (summary.startsWith("instance/apply.sh")) return `${summary.split(" ")[2] ?? ""} ${servers}`;
+  if (summary.startsWith("diagnostics/unused-version.sh")) return "check version";
   if (summary === "scripts/keyring.sh use") return "use key";
   return summary.includes("acl.sh") ? "remove old secrets" : "?";
 }
@@ -84,6 +85,7 @@ class FaultyCloud extends FakeCloud {
   apiErrors: Error[] = [];
   /** Whether ECS rejects new user data for running instances. */
   mustBeStopped = false;
+  isVersionUnused = false;
   installResult: CommandResult = { output: "" };
   growResult: CommandResult = { output: "" };
   /** Results for the next runs of apply.sh, in order. Later runs succeed. */
@@ -146,6 +148,7 @@ class FaultyCloud extends FakeCloud {
     const summary = summarizeCommand(command);
     if (summary.startsWith("instance/install.sh")) return this.installResult;
     if (summary.startsWith("instance/grow.sh")) return this.growResult;
+    if (summary.startsWith("diagnostics/unused-version.sh")) return { output: this.isVersionUnused ? "unused\n" : "" };
     if (summary.startsWith("instance/upload.sh")) return super.respond(name, command);
     if (summary.startsWith("instance/apply.sh")) return this.applyResults.shift() ?? super.respond(name, command);
     if (summary.startsWith("scripts/stale-credentials.sh")) return { output: this.staleCredentials };
@@ -1109,7 +1112,14 @@ describe("EcsRollout", () => {
       await rejects(updateFrom("1.22.5"), /cannot update consul-1: cannot downgrade Consul from 1.22.5 to 1.22.3/);
       await rejects(updateFrom("1.19.0"), /cannot upgrade Consul from 1.19.0 to 1.22.3 in one step/);
 
-      deepEqual(cloud.log, []);
+      deepEqual(cloud.log, ["check version"]);
+    });
+
+    it("accepts an earlier version if the server has never run the later one", async () => {
+      cloud.isVersionUnused = true;
+
+      await updateFrom("1.22.5");
+      deepEqual(cloud.log.slice(-3), ["install 1.22.3 on consul-1", ...restartSteps("consul-1")]);
     });
 
     it("rejects too large an upgrade, based on the versions that the servers run", async () => {
