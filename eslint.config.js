@@ -49,6 +49,11 @@ module.exports = tseslint.config(
           selector: "ImportSpecifier[imported.name=/^(runOnHost|runOnAnyHost|runWithOneTimeKey)$/]",
           message: "Add a step to lib/update/steps.ts.",
         },
+        {
+          selector:
+            "AwaitExpression > CallExpression[callee.object.property.name='log'][callee.object.object.name='pulumi']",
+          message: "The SDK's queue of messages can wait for the cluster. See logNow in components/pulumi/sdk.ts.",
+        },
       ],
     },
   },

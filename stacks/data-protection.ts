@@ -32,7 +32,7 @@ export function protectData(
 
   const checked = runAfter(pulumi.all([live, recordedId, after]), async ([live, recordedId]) => {
     if (isForeignCluster(live, recordedId)) {
-      await pulumi.log.warn(formatDataLoss(pulumi.getStack()));
+      void pulumi.log.warn(formatDataLoss(pulumi.getStack()));
     } else if (settings.backups && live.leader && !live.hasScheduledSnapshot) {
       const getKubectlOptions = platform === "kubernetes" ? cluster?.getKubectlOptions : undefined;
       await runStep({ log: createLog() }, steps.takeFirstSnapshot, {

@@ -39,7 +39,7 @@ export function listExpiryWarnings(dates: Expiry, warnDays: number): string[] {
 
 /** Logs those warnings, in previews too. */
 export function warnBeforeExpiry(expiry: pulumi.Output<Expiry>, warnDays: number): void {
-  expiry.apply(async (dates) => {
-    for (const warning of listExpiryWarnings(dates, warnDays)) await pulumi.log.warn(warning);
+  expiry.apply((dates) => {
+    for (const warning of listExpiryWarnings(dates, warnDays)) void pulumi.log.warn(warning);
   });
 }

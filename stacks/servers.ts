@@ -61,7 +61,7 @@ function useServersStack({ settings, scope }: Stack): Omit<Servers, "transport" 
   // The other stack exports a new version only after all of its servers run it.
   const ready = pulumi
     .all([outputs.consulVersion, outputs.serverNames])
-    .apply(async ([serverVersion, serverNames]): Promise<pulumi.Resource[]> => {
+    .apply(([serverVersion, serverNames]): pulumi.Resource[] => {
       if (serverNames.length === 0) {
         throw createRunError(
           `consul:serversStack: ${serversStack} uses existing servers and does not manage them. ` +
@@ -69,7 +69,7 @@ function useServersStack({ settings, scope }: Stack): Omit<Servers, "transport" 
         );
       }
 
-      await checkServerVersion(serversStack, serverVersion, version);
+      checkServerVersion(serversStack, serverVersion, version);
       return [];
     });
 
@@ -77,7 +77,7 @@ function useServersStack({ settings, scope }: Stack): Omit<Servers, "transport" 
 }
 
 /** Agents must not run a newer Consul version than their servers. */
-async function checkServerVersion(serversStack: string, serverVersion: string, agentVersion: string): Promise<void> {
+function checkServerVersion(serversStack: string, serverVersion: string, agentVersion: string): void {
   if (!isNewer(agentVersion, serverVersion)) return;
 
   const message =
@@ -88,7 +88,7 @@ async function checkServerVersion(serversStack: string, serverVersion: string, a
   });
 
   // Only warn in a preview. One pull request can upgrade both stacks, and it is previewed before either is updated.
-  await pulumi.log.warn(`${message}. Until then, \`pulumi up\` will not update any agent`);
+  void pulumi.log.warn(`${message}. Until then, \`pulumi up\` will not update any agent`);
 }
 
 function createManagedServers(stack: Stack, servers: ManagedServersSettings): Servers {

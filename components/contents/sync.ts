@@ -100,12 +100,7 @@ function previousRevision(old: Partial<Inputs>, { desired, folders }: ContentsSy
   return { items: folders.flatMap(({ legacy }) => legacy).filter((item) => declared.has(idOf(item))) };
 }
 
-async function reportPreview(
-  name: string,
-  desired: DesiredState,
-  previous: Revision,
-  next: SecretValues,
-): Promise<void> {
+function reportPreview(name: string, desired: DesiredState, previous: Revision, next: SecretValues): void {
   const secrets = {
     secretKeys: replaceUnknown(next.secretKeys),
     contentsSecrets: replaceUnknown(next.contentsSecrets),
@@ -114,7 +109,7 @@ async function reportPreview(
   if (changes.length + kept.length === 0) return;
 
   const diff = formatChanges(changes, [...secretsOf(previous), ...secretsOf(secrets)]);
-  await pulumi.log.info([`${name}: ${formatCounts(changes)}`, diff, ...formatKept(kept)].filter(Boolean).join("\n"));
+  void pulumi.log.info([`${name}: ${formatCounts(changes)}`, diff, ...formatKept(kept)].filter(Boolean).join("\n"));
 
   checkKeyNames(changes.filter(({ before }) => before === undefined));
   checkDeletions(

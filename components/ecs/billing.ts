@@ -42,5 +42,5 @@ export function createPurchaseHooks(
   if (!subscription) return [];
 
   const warning = `${server}: buying a ${subscription.months}-month subscription, paid in advance. ${describeRefundLimit()}`;
-  return [createHook(`${name}-${server}-purchase`, { check: () => pulumi.log.warn(warning) })];
+  return [createHook(`${name}-${server}-purchase`, { check: () => void pulumi.log.warn(warning) })];
 }

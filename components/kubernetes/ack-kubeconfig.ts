@@ -89,7 +89,7 @@ async function canFetchCredentials({ clusterId, privateEndpoint }: AckEndpoint):
     const isTransient = error instanceof ApiError && getRetryWindowMs(error) > 0;
     if (isTransient) return true;
 
-    await pulumi.log.warn(
+    void pulumi.log.warn(
       `the state will hold your own kubeconfig, because it cannot be fetched on demand: ${(error as Error).message}`,
     );
     return false;

@@ -55,7 +55,7 @@ export function createDaemonSetRollout(
       brokenBeforeUpdate = state && findBrokenNodes(state);
     } catch (error) {
       // The rollout reports the same problem if it persists.
-      await pulumi.log.debug(`cannot read the pods before the update: ${(error as Error).message}`);
+      void pulumi.log.debug(`cannot read the pods before the update: ${(error as Error).message}`);
     }
   }
 

@@ -32,7 +32,7 @@ export function createImagePullHooks({ name, labels }: Component, cluster: Clust
       if (!isCreating) return;
 
       // The Job's own deadline still applies, so a missing permission only delays the failure.
-      await check().catch((error: unknown) => pulumi.log.debug(`cannot check the Job's pods: ${String(error)}`));
+      await check().catch((error: unknown) => void pulumi.log.debug(`cannot check the Job's pods: ${String(error)}`));
       scheduleCheck(pollSeconds);
     };
     setTimeout(() => void run(), seconds * 1000).unref();
