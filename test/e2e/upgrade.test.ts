@@ -5,7 +5,10 @@ import { join } from "path";
 import { promisify } from "util";
 import { programDir } from "../../cli/project/paths";
 import { buildControllerFields } from "../../components/kubernetes/app-environment";
+import { sendTestAlert } from "../../lib/alerts/alerts";
+import { renderInstanceCommand } from "../../lib/consul/commands";
 import { region } from "../support/e2e/account";
+import { formatSetWebhook, startSnapshotBucket } from "../support/e2e/backups-and-alerts";
 import { Cluster, startCluster } from "../support/e2e/cluster";
 import { imageRegistry } from "../support/e2e/images";
 import { isPodReady } from "../support/e2e/kubectl";
@@ -14,19 +17,24 @@ import { createStacks, Stacks } from "../support/e2e/stacks";
 import { expectVerified } from "../support/e2e/verify";
 import { appNamespace, apps, createAppNamespace, deployStock } from "../support/e2e/workload";
 import { checkOutOrSkip } from "../support/engine/project";
+import { FakeBucket } from "../support/fakes/bucket";
+import { WebhookReceiver } from "../support/fakes/webhook-receiver";
 import { eventually } from "../support/harness/health";
 import { readStatefulResources } from "../support/released/stateful";
 import { useCleanups } from "../support/runner/cleanup";
 import { resolveTestedConsul, testedVersion } from "../support/runner/consul-binary";
 import { useTempDir } from "../support/runner/temp-dir";
+import { startWebhookReceiver } from "../support/system/machine-services";
 
 const release = "502ee5d0";
 const stack = "prod";
 
 describe(`the stack that \`init\` of ${release} writes, for a team that has only the package`, function () {
-  this.timeout("40m");
+  this.timeout("40m").bail(true);
   let cluster: Cluster;
   let stacks: Stacks;
+  let receiver: WebhookReceiver;
+  let snapshots: FakeBucket;
   const directory = useTempDir();
   const defer = useCleanups();
 
@@ -53,25 +61,59 @@ describe(`the stack that \`init\` of ${release} writes, for a team that has only
     return eventually("the application is not discovered", check, 300);
   }
 
+  /** Both packages can have the same version. */
+  async function install(folder: string): Promise<void> {
+    await run(`rm -rf node_modules/consul-alicloud package-lock.json && npm install '${folder}'/consul-alicloud-*.tgz`);
+  }
+
+  const inspect = async () => ({
+    resources: await readStatefulResources((args) => stacks.pulumi(args), stack),
+    pods: await waitUntilDiscovered(),
+  });
+
+  async function expectSnapshotAndAlert(): Promise<void> {
+    snapshots.objects.clear();
+    await Promise.all(
+      stacks.region.machines.map((server) => server.run("systemctl start consul-snapshot.service", { timeout: 300 })),
+    );
+    ok(snapshots.objects.size > 0);
+
+    for (const server of stacks.region.machines) {
+      equal(await server.run("sh", { input: renderInstanceCommand(sendTestAlert) }), "sent\n");
+    }
+    deepEqual(
+      receiver.takeHeadlines().filter((headline) => !headline.includes("TEST")),
+      [],
+    );
+  }
+
   before(async function () {
     await requireCluster(this);
     const source = checkOutOrSkip(this, release, directory);
     symlinkSync(join(programDir, "node_modules"), join(source, "node_modules"));
     await promisify(execFile)("npm", ["pack", "--silent", "--pack-destination", directory], { cwd: source });
 
-    cluster = await startCluster();
+    // That release works neither with an intermediate CA nor with disks that read as noise.
+    cluster = await startCluster("root");
     defer(() => cluster.destroy());
     stacks = await createStacks(cluster, [], { withKubectl: false, fromTarball: true });
     defer(() => stacks.remove());
+    stacks.region.newDiskContent = "zeros";
+    receiver = await startWebhookReceiver(cluster.network.sandbox.pid, defer);
   });
 
   afterEach(async function () {
     if (this.currentTest?.isFailed()) console.error(await cluster.describe());
   });
 
-  it("deploys with an application", async () => {
-    await run(`npm init --yes && npm install '${directory}'/consul-alicloud-*.tgz`);
-    await run(`npx consul-alicloud init ${stack} --environment prod --region ${region} --cluster platform`);
+  it("deploys with a bucket, alerts and an application", async () => {
+    await run("npm init --yes");
+    await install(directory);
+    const printed = await run(
+      `npx consul-alicloud init ${stack} --environment prod --region ${region} --cluster platform`,
+    );
+    await run(formatSetWebhook(printed, receiver));
+    snapshots = await startSnapshotBucket(cluster.network, stacks, stack, defer);
 
     // The test network has no route to the internet, so it needs mirrors.
     const { mirror } = cluster.network;
@@ -94,14 +136,9 @@ describe(`the stack that \`init\` of ${release} writes, for a team that has only
   });
 
   it("upgrades with nothing stateful replaced, and keeps the application's pods", async () => {
-    const inspect = async () => ({
-      resources: await readStatefulResources((args) => stacks.pulumi(args), stack),
-      pods: await waitUntilDiscovered(),
-    });
     const before = await inspect();
 
-    // Both packages can have the same version.
-    await run("rm -r node_modules/consul-alicloud package-lock.json && npm install ./consul-alicloud-*.tgz");
+    await install(stacks.workDir);
     await stacks.up(stack);
 
     ok(Object.keys(before.resources).length > 10);
@@ -109,7 +146,18 @@ describe(`the stack that \`init\` of ${release} writes, for a team that has only
     await stacks.pulumi(`preview -s ${stack} --expect-no-changes`);
   });
 
-  it("passes `verify`", async () => {
+  it("passes `verify`, uploads snapshots, and can send an alert from every server", async () => {
     await expectVerified(stacks, stack);
+    await expectSnapshotAndAlert();
+  });
+
+  it("keeps all of that through a rollback", async () => {
+    const before = await inspect();
+
+    await install(directory);
+    await stacks.up(stack);
+
+    deepEqual(await inspect(), before);
+    await expectSnapshotAndAlert();
   });
 });
