@@ -1,6 +1,6 @@
 import * as pulumi from "@pulumi/pulumi";
 import { combineJoinConfig } from "../components/agent-node";
-import { renderAgentUserData } from "../lib/instance/agent-user-data";
+import { findSizeWarning, renderAgentUserData } from "../lib/instance/agent-user-data";
 import { Settings } from "../settings";
 import { getAgentExtraConfig } from "./existing-servers";
 import { Servers } from "./server-types";
@@ -17,7 +17,11 @@ export function buildMachineUserData(settings: Settings, servers: Servers): pulu
   const userData = pulumi.all([combineJoinConfig(servers.outputs), servers.ready]).apply(([joinConfig]) => {
     const { datacenter, retryJoin, caCertificate, ...secrets } = joinConfig;
     const config = { ...agentSettings, datacenter, retryJoin };
-    return renderAgentUserData({ ...settings, config, ca: caCertificate, secrets, dns: machines.dns });
+    const text = renderAgentUserData({ ...settings, config, ca: caCertificate, secrets, dns: machines.dns });
+
+    const warning = findSizeWarning(text);
+    if (warning !== undefined) void pulumi.log.warn(warning);
+    return text;
   });
   return pulumi.secret(userData);
 }

@@ -4,7 +4,7 @@ import { join } from "path";
 import { AgentConfig, AgentSecrets, buildAgentNode } from "../consul/config/node-config";
 import { ConsulFile, publicFile } from "../consul/node";
 import { addSweepScript, getCommandWrapper } from "../consul/acl/sweep";
-import { checkUserDataSize, renderBoothookBody } from "./boothook";
+import { renderBoothookBody, userDataLimit } from "./boothook";
 import {
   buildMirrorFile,
   ConsulDownload,
@@ -15,6 +15,7 @@ import {
 } from "../consul/config/instance-layout";
 import { digest } from "../consul/config/secrets";
 import { stripComments } from "../consul/scripts";
+import { formatDocsPath } from "../util/hints";
 import { buildAgentUnits } from "./agent-units";
 
 export interface AgentInstanceConfig extends ConsulDownload {
@@ -37,8 +38,8 @@ const resolvedConfigFile = publicFile(
 
 /**
  * Renders a cloud-init boothook that installs a Consul agent. It is the same for every instance, and can also be run
- * manually as root. The result is secret.
- * @throws if the servers have DNS names instead of IP addresses, or the result exceeds the ECS size limit
+ * manually as root. The result is secret, and may be too large for ECS (`findSizeWarning`).
+ * @throws if the servers have DNS names instead of IP addresses
  */
 export function renderAgentUserData(agent: AgentInstanceConfig): string {
   const dnsNames = agent.config.retryJoin.filter((server) => !isIPv4(server));
@@ -54,7 +55,7 @@ export function renderAgentUserData(agent: AgentInstanceConfig): string {
     `etc=${etcDir} lib=${scriptDir} data=${dataDir} consul=${consul} version=${agent.version}`,
     `dns=${resolvedConfigFile.path} dns_sha256=${digest(resolvedConfigFile.content)}`,
   ];
-  const userData = [
+  return [
     "#cloud-boothook",
     "#!/bin/sh",
     // agent-backup.sh finds the boothook by the first two words.
@@ -62,9 +63,18 @@ export function renderAgentUserData(agent: AgentInstanceConfig): string {
     `etc_permissions=$(stat -Lc '%a %u:%g' ${etcDir} 2>/dev/null) || :`,
     ...renderBoothookBody(buildAgentFiles(agent), ["instance/staged-files.sh", "instance/agent.sh"], setup),
   ].join("\n");
+}
 
-  checkUserDataSize(userData, "agents");
-  return userData;
+/** This is not an error: a script can have any size, and settings that fit with an earlier release must still deploy. */
+export function findSizeWarning(userData: string): string | undefined {
+  const size = Buffer.byteLength(userData);
+  if (size <= userDataLimit) return undefined;
+
+  return (
+    `the output machineUserData is ${size} bytes, and ECS rejects user data above ${userDataLimit} (32 KB). ` +
+    'Shorten agents.extraConfig, or set ignoreChanges: ["userData"] on each instance and run the output as a script ' +
+    `(${formatDocsPath("operations/vm-agents.md#add-an-agent-to-an-existing-instance")})`
+  );
 }
 
 function buildAgentFiles(agent: AgentInstanceConfig): ConsulFile[] {

@@ -1,12 +1,13 @@
 import assert from "assert/strict";
 import { randomBytes } from "crypto";
 import { readFileSync } from "fs";
-import { decompressUserData } from "../../lib/instance/boothook";
+import { decompressUserData, userDataLimit } from "../../lib/instance/boothook";
 import { useCleanups } from "../support/runner/cleanup";
 import { resolveTestedConsul, testedVersion } from "../support/runner/consul-binary";
 import { createNetwork, findOrphanedResources, Machine, Network } from "../support/system/machine";
 import { mirrorAddress } from "../support/system/machine-services";
 import { requireMachines } from "../support/system/machines-available";
+import { createNoisyNodeMeta } from "../support/system/noise";
 import {
   createMockProviders,
   getProdConfig,
@@ -145,6 +146,17 @@ describe("client agent on a machine", function () {
     assert.match(stderr, /DNS forwarding for \.consul is not configured, because \S+image\.conf has DNS=/);
     await existing.run(`test ! -e ${consulConf} && rm ${imageConf} && sh /root/agent.sh && test -e ${consulConf}`);
     await existing.waitUntil("getent ahostsv4 consul.service.consul");
+  });
+
+  it("applies an output that is too large for ECS when it is run as a script", async () => {
+    const agents = JSON.parse(getProdConfig()["consul:agents"] ?? "{}") as object;
+    await render({ agents: { ...agents, extraConfig: { node_meta: createNoisyNodeMeta(24_500) } } });
+    assert.ok(userData.length > userDataLimit);
+
+    assert.match(await existing.run("sh -s", { input: userData, timeout: 240 }), /consul-agent: restarted/);
+
+    await existing.waitUntil(`curl -sSf ${api}/catalog/node/old-billing | grep noise48`);
+    await existing.run("sh /root/agent.sh", { timeout: 240 });
   });
 
   it("keeps its node ID after a reboot", async () => {

@@ -1,8 +1,9 @@
 import { deepEqual, equal, match, ok, throws } from "assert/strict";
 import { spawnSync } from "child_process";
-import { renderAgentUserData } from "../../../../lib/instance/agent-user-data";
+import { findSizeWarning, renderAgentUserData } from "../../../../lib/instance/agent-user-data";
 import { decompressUserData, userDataLimit } from "../../../../lib/instance/boothook";
 import { pinnedVersion } from "../../../../lib/consul/versions/releases";
+import { createNoisyNodeMeta } from "../../../support/system/noise";
 
 const args: Parameters<typeof renderAgentUserData>[0] = {
   config: {
@@ -31,10 +32,30 @@ describe("renderAgentUserData", () => {
   const text = renderAgentUserData(args);
   const decompressed = decompressUserData(text);
 
-  it("renders a boothook that is a valid shell script and leaves 8 KB for settings", () => {
+  it("renders a boothook that is a valid shell script", () => {
     match(text, /^#cloud-boothook\n#!\/bin\/sh\n/);
-    ok(Buffer.byteLength(text) < userDataLimit - 8 * 1024);
     for (const shell of [text, decompressed]) equal(spawnSync("sh", ["-n"], { input: shell }).status, 0);
+  });
+
+  const renderWithNoise = (characters: number): string => {
+    const extraConfig = { node_meta: createNoisyNodeMeta(characters) };
+    return renderAgentUserData({ ...args, config: { ...args.config, extraConfig } });
+  };
+
+  it("fits into ECS's limit with 15,000 incompressible characters of extraConfig", () => {
+    const large = renderWithNoise(15_000);
+
+    ok(large.length <= userDataLimit, `${large.length} bytes`);
+    match(large, /^[\n -~]+$/);
+    equal(findSizeWarning(large), undefined);
+  });
+
+  it("renders a complete script and a warning for 24,500 of them, which is more than 0.6.1 accepted", () => {
+    const oversized = renderWithNoise(24_500);
+
+    const script = decompressUserData(oversized);
+    for (const value of Object.values(createNoisyNodeMeta(24_500))) ok(script.includes(value));
+    match(findSizeWarning(oversized) ?? "", /is \d+ bytes, .* above 32768 .* run the output as a script/);
   });
 
   it("is not specific to one instance: the agent's name and address are resolved at startup", () => {
