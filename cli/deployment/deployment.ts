@@ -27,7 +27,7 @@ export interface DeploymentOptions extends StackOptions {
   /** Replaces the internal OSS endpoint in tests. */
   readonly serverOssEndpoint?: string | undefined;
   /** Replaces the ECS API in tests. */
-  readonly cloud?: Pick<Cloud, "machines" | "run"> | undefined;
+  readonly cloud?: Pick<Cloud, "machines" | "run" | "power"> | undefined;
   /** Replaces the Consul client in tests. */
   readonly consul?: ConsulClient | undefined;
 }

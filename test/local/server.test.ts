@@ -63,6 +63,7 @@ describe("server, on a local cluster under write load", function () {
     itInFullRun("rejects requests that cannot work", async () => {
       const cases: [RegExp, ...string[]][] = [
         [/unknown server "consul-9"\. The servers are consul-1, /, "restart", "consul-9"],
+        [/--reboot is for servers on ECS, but these are local processes/, "restart", "--reboot"],
         [/prod has 3 servers/, "remove", "consul-2", "consul-3"],
         [/unknown server "consul-4"/, "remove", "consul-4", "consul-5"],
         [/servers\.nodes\[1\]\.address/, "replace", "consul-2", "--address", "10.0.0.1"],

@@ -164,11 +164,12 @@ describe("npm run ui", function () {
     const nodes = ["consul-1", "consul-2"].map((name, i) => ({ name, address: i === 0 ? unreachable : server }));
     const instances = nodes.map(({ name }, i) => ({ id: `i-${i}`, name, status: i === 0 ? "Stopped" : "Running" }));
     const sessionRequests: unknown[] = [];
+    const reject = () => Promise.reject(new Error("unexpected request"));
 
     // The running instance has a loopback address, so forceCloudAssistant has to simulate that it is unreachable.
     const settings = { servers: { platform: "ecs", nodes, vpcId: "vpc-1" } };
     const tunnel = await verifyProxy(settings, {
-      cloud: { machines: () => Promise.resolve(instances), run: () => Promise.reject(new Error("unexpected command")) },
+      cloud: { machines: () => Promise.resolve(instances), run: reject, power: reject },
       startSession: (...args) => (sessionRequests.push(args), Promise.resolve(cloudAssistant.url)),
       forceCloudAssistant: true,
     });

@@ -3,6 +3,7 @@ import { useCleanups } from "../support/runner/cleanup";
 import { requireMachines } from "../support/system/machines-available";
 import { startWriteLoad } from "../support/system/write-load";
 import { DeployedServers } from "./machine-day-two/deployed-servers";
+import { defineRebootTests } from "./machine-day-two/reboot";
 import { defineRotateTests } from "./machine-day-two/rotate";
 import { defineServerTests } from "./machine-day-two/server";
 
@@ -20,5 +21,6 @@ describe("day-two commands on instances, through the Pulumi engine and under wri
   });
 
   describe("rotate", () => defineRotateTests(servers));
+  describe("server restart --reboot", () => defineRebootTests(servers));
   describe("server and recover", () => defineServerTests(servers));
 });

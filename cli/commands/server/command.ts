@@ -38,20 +38,25 @@ function createAction(name: string, description: string, exampleArgs: readonly s
 
 function defineRestart(overrides: DeploymentOptions): Subcommand {
   const description = "Restart Consul on one server at a time, or start it if it is stopped.";
+  const examples = ["--stack prod", "consul-2 --stack prod", "--reboot --stack prod"];
 
   return defineOperation(
     () =>
-      createAction("restart", description, ["--stack prod", "consul-2 --stack prod"])
+      createAction("restart", description, examples)
         .summary("restart Consul, or start it if it is stopped")
-        .argument("[servers...]", "names of servers, as `status` shows them (default: all)"),
+        .argument("[servers...]", "names of servers, as `status` shows them (default: all)")
+        .option("--reboot", "on ECS: reboot the instances, as after an OS update"),
 
-    ({ args: [names] }) => {
+    ({ args: [names], options: { reboot } }) => {
       const servers = [...new Set(names)];
 
       return {
-        name: ["server restart", ...servers].join(" "),
+        name: [reboot ? "server restart --reboot" : "server restart", ...servers].join(" "),
         repairs: true,
-        plan: async (deployment) => (await import("./restart")).planRestart(deployment, servers),
+        plan: async (deployment) =>
+          reboot
+            ? (await import("./reboot")).planReboot(deployment, servers)
+            : (await import("./restart")).planRestart(deployment, servers),
       };
     },
     overrides,

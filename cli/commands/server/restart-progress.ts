@@ -1,51 +1,68 @@
-// Records which servers a restart has dealt with. Nothing else tells them apart from those that it has not reached.
+// Records which servers a restart or a reboot has dealt with. Nothing else tells them apart from those that it has not
+// reached.
 
 import { parseResponse, Request } from "../../../lib/consul/api/client";
 import { operationPrefix } from "../../../lib/consul/lock/operation-lock";
 import { createServerSend } from "../../../lib/transport/server-requests";
 import type { Deployment } from "../../deployment/deployment";
 import { showProgress } from "../../framework/output";
+import { createGate } from "./guards";
+
+/** Each has its own record, so that neither resumes the other. */
+export type RestartKind = "restart" | "reboot";
 
 interface Progress {
   readonly servers: readonly string[];
-  readonly restarted: readonly string[];
+  readonly restarted?: readonly string[];
+  /** The boot ID that each server had when its reboot began. */
+  readonly bootIds?: Readonly<Record<string, string>>;
+}
+
+interface StoredProgress extends Progress {
   /** Unix time in milliseconds. */
   readonly updatedAt: number;
 }
 
-const path = `kv/${operationPrefix}restart`;
-
 /** A later restart has its own reason, and must not skip a server. */
 const resumableMs = 3_600_000;
 
-/** @returns the servers that a recent, unfinished restart of the same servers has restarted. None if that is unknown */
-export async function readRestarted(deployment: Deployment, servers: readonly string[]): Promise<string[]> {
+/** @returns the progress of a recent, unfinished run for the same servers. Undefined if there is none, or it is unknown */
+export async function readProgress(
+  deployment: Deployment,
+  kind: RestartKind,
+  servers: readonly string[],
+): Promise<Progress | undefined> {
   try {
-    const progress = (await send(deployment, { method: "GET", path: `${path}?raw&consistent` })) as Progress;
+    const path = `${getPath(kind)}?raw&consistent`;
+    const progress = (await send(deployment, { method: "GET", path })) as StoredProgress;
     const isSameRequest = [...progress.servers].sort().join() === [...servers].sort().join();
     const isRecent = Math.abs(Date.now() - progress.updatedAt) < resumableMs;
 
-    return isSameRequest && isRecent ? servers.filter((server) => progress.restarted.includes(server)) : [];
+    return isSameRequest && isRecent ? progress : undefined;
   } catch {
-    return [];
+    return undefined;
   }
 }
 
 /** A failure only means that a second run restarts these servers again. */
-export async function saveRestarted(
-  deployment: Deployment,
-  servers: readonly string[],
-  restarted: readonly string[],
-): Promise<void> {
-  const progress: Progress = { servers, restarted, updatedAt: Date.now() };
-  await send(deployment, { method: "PUT", path, body: JSON.stringify(progress) }).catch((error: unknown) => {
-    showProgress(`  cannot record the progress, so a second run may repeat a restart: ${(error as Error).message}`);
+export async function saveProgress(deployment: Deployment, kind: RestartKind, progress: Progress): Promise<void> {
+  const body = JSON.stringify({ ...progress, updatedAt: Date.now() } satisfies StoredProgress);
+  await send(deployment, { method: "PUT", path: getPath(kind), body }).catch((error: unknown) => {
+    showProgress(`  cannot record the progress, so a second run may repeat a ${kind}: ${(error as Error).message}`);
   });
 }
 
-/** @throws if the record stays, because the next restart would then skip servers */
-export async function clearRestarted(deployment: Deployment): Promise<void> {
-  await send(deployment, { method: "DELETE", path });
+/** @throws if the record stays, because the next run would then skip servers */
+export function clearProgress(deployment: Deployment, kind: RestartKind, signal: AbortSignal): Promise<void> {
+  const clear = async () => {
+    await send(deployment, { method: "DELETE", path: getPath(kind) });
+    return { reasons: [] };
+  };
+  return createGate(deployment, signal).waitUntilUnblocked(`cannot record the end of the ${kind}`, undefined, clear);
+}
+
+function getPath(kind: RestartKind): string {
+  return `kv/${operationPrefix}${kind}`;
 }
 
 async function send(deployment: Deployment, request: Request): Promise<unknown> {

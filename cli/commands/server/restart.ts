@@ -2,14 +2,12 @@ import { Deployment, openServersDeployment } from "../../deployment/deployment";
 import type { Plan, Step } from "../../operation/steps";
 import { assertControllable, createGate, formatSkipReminder, stopServer } from "./guards";
 import { findMembership, listStoppedServers, Membership } from "./membership";
-import { clearRestarted, readRestarted, saveRestarted } from "./restart-progress";
+import { clearProgress, readProgress, RestartKind, saveProgress } from "./restart-progress";
 
 /** @param names if empty, all servers that gate.skip does not list */
 export async function planRestart(selected: Deployment, names: readonly string[]): Promise<Plan> {
   const deployment = await openServersDeployment(selected);
-  const { skip } = deployment.settings.gate;
-  const servers = names.length > 0 ? names : deployment.servers.names.filter((name) => !skip.includes(name));
-  if (servers.length === 0) throw new Error("consul:gate.skip lists every server. Name the servers to restart");
+  const servers = selectServers(deployment, names);
   await assertControllable(deployment, servers);
 
   const [membership, stopped] = await Promise.all([
@@ -18,33 +16,38 @@ export async function planRestart(selected: Deployment, names: readonly string[]
   ]);
 
   // A server that is unhealthy after its restart is restarted again.
-  const recorded = membership === undefined ? [] : await readRestarted(deployment, servers);
+  const progress = membership && (await readProgress(deployment, "restart", servers));
+  const recorded = servers.filter((server) => progress?.restarted?.includes(server));
   const done = recorded.filter((server) => isHealthy(membership, server) && !stopped.includes(server));
   const remaining = servers.filter((server) => !stopped.includes(server) && !done.includes(server));
 
   const restarted = [...done];
   const record = (names: readonly string[]): Promise<void> => {
     restarted.push(...names);
-    return saveRestarted(deployment, servers, restarted);
+    return saveProgress(deployment, "restart", { servers, restarted });
   };
 
   const steps = sortForRestart(remaining, membership).map((server) => createRestartStep(deployment, server, record));
   if (stopped.length > 0) steps.unshift(followWith(createStartStep(deployment, stopped), () => record(stopped)));
 
-  const lastStep = followWith(steps.pop() ?? createWaitStep(deployment, servers), (signal) =>
-    finish(deployment, signal),
-  );
   const subject = `${servers.join(", ")} in ${deployment.name}`;
   return {
     title:
       done.length > 0
         ? `Resume the restart of ${subject}. Already restarted: ${done.join(", ")}`
         : `Restart ${subject}`,
-    steps: [...steps, lastStep],
+    steps: clearProgressAfter(steps, deployment, "restart", servers),
     conclusion: `Restarted ${servers.join(", ")}.${formatSkipReminder(deployment, servers)}`,
     // An election changes the order, and nothing that the user has agreed to.
     fingerprint: JSON.stringify({ servers, stopped, remaining }),
   };
+}
+
+export function selectServers(deployment: Deployment, names: readonly string[]): readonly string[] {
+  const { skip } = deployment.settings.gate;
+  const servers = names.length > 0 ? names : deployment.servers.names.filter((name) => !skip.includes(name));
+  if (servers.length === 0) throw new Error("consul:gate.skip lists every server. Name the servers to restart");
+  return servers;
 }
 
 function followWith(step: Step, next: Step["run"]): Step {
@@ -57,23 +60,22 @@ function followWith(step: Step, next: Step["run"]): Step {
   };
 }
 
-function finish(deployment: Deployment, signal: AbortSignal): Promise<void> {
-  return createGate(deployment, signal).waitUntilUnblocked(
-    "cannot record the end of the restart",
-    undefined,
-    async () => {
-      await clearRestarted(deployment);
-      return { reasons: [] };
-    },
-  );
+export function clearProgressAfter(
+  steps: readonly Step[],
+  deployment: Deployment,
+  kind: RestartKind,
+  servers: readonly string[],
+): Step[] {
+  const lastStep = steps.at(-1) ?? createWaitStep(deployment, servers);
+  return [...steps.slice(0, -1), followWith(lastStep, (signal) => clearProgress(deployment, kind, signal))];
 }
 
-function isHealthy(membership: Membership | undefined, server: string): boolean {
+export function isHealthy(membership: Membership | undefined, server: string): boolean {
   return membership?.health.some(({ Name, Healthy }) => Name === server && Healthy) === true;
 }
 
 /** An unhealthy server would block the others. The leader is last, so that leadership moves only once. */
-function sortForRestart(servers: readonly string[], membership: Membership | undefined): string[] {
+export function sortForRestart(servers: readonly string[], membership: Membership | undefined): string[] {
   const getRank = (server: string): number => {
     const health = membership?.health.find(({ Name }) => Name === server);
     if (health?.Healthy !== true) return 0;
@@ -113,19 +115,26 @@ function createRestartStep(
       "wait until all servers are healthy voters",
     ],
     run: async (signal, lock) => {
-      const gate = createGate(deployment, signal);
-      const errorTitle = `cannot restart ${server}`;
-
-      // As in an update, gate.skip allows the restart of a failed server even if the cluster has no quorum.
-      if (gate.isSkipped(server)) await gate.waitUntilSafeToStop(errorTitle, server);
-      else await gate.waitUntilNotNeeded(errorTitle, [server]);
-
+      await waitUntilSafeToRestart(deployment, server, signal);
       await stopServer(deployment, server, lock);
       // While it is stopped, so that a second run knows about it whenever this one is killed.
       await record([server]);
       await startServers(deployment, [server], signal);
     },
   };
+}
+
+export async function waitUntilSafeToRestart(
+  deployment: Deployment,
+  server: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const gate = createGate(deployment, signal);
+  const errorTitle = `cannot restart ${server}`;
+
+  // As in an update, gate.skip allows the restart of a failed server even if the cluster has no quorum.
+  if (gate.isSkipped(server)) await gate.waitUntilSafeToStop(errorTitle, server);
+  else await gate.waitUntilNotNeeded(errorTitle, [server]);
 }
 
 async function startServers(deployment: Deployment, servers: readonly string[], signal: AbortSignal): Promise<void> {

@@ -20,7 +20,7 @@ const serviceTimeoutSeconds = 120;
 export function createEcsPlatform(
   stack: Stack,
   { nodes, vpcId }: { readonly nodes: readonly ServerAddress[]; readonly vpcId: string },
-  cloud: Pick<Cloud, "machines" | "run">,
+  cloud: Pick<Cloud, "machines" | "run" | "power">,
 ): ServerPlatform {
   const { settings } = stack;
   const tag = { key: "consul-datacenter", value: settings.datacenter };
@@ -53,6 +53,7 @@ export function createEcsPlatform(
     run: (hosts, command, timeoutSeconds = defaultTimeoutSeconds) => transport.run(hosts, command, timeoutSeconds),
     stop: (server) => runService("stop", server),
     start: (server) => runService("start", server),
+    reboot: async (server) => cloud.power((await findRunningHost(transport, server)).id, "reboot"),
     getDataDirectory: () => getInstanceLayout(settings.version).dataDir,
     // Cloud Assistant does not document its PATH. install.sh creates this link.
     getConsulBinary: () => "/usr/local/bin/consul",

@@ -29,6 +29,8 @@ export interface ServerPlatform extends Transport {
   readonly consulShell: string;
   /** A shell condition that is true while `stop` is in effect. Undefined if the host stops together with Consul. */
   readonly stoppedCondition: string | undefined;
+  /** Requests an orderly reboot of a server's instance, and may return before it begins. Only on ECS. */
+  readonly reboot?: (server: string) => Promise<void>;
 
   /**
    * Stops Consul, even in a crash loop, and keeps it stopped until `start`, a reboot or a new pod. The server keeps its

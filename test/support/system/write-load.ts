@@ -5,15 +5,18 @@ import type { Machine } from "./machine";
 
 export const managementTokenFile = "/etc/consul.management-token";
 
-const script = `i=0
-while sleep 0.5; do
-  i=$((i + 1))
-  ! curl -fs -m 10 -X PUT -H "X-Consul-Token: $(cat ${managementTokenFile})" 127.0.0.1:8500/v1/kv/load/$i ||
-    echo load/$i >>/run/acknowledged
+const script = `while sleep 0.5; do
+  key=load/$(hostname)-$(date +%s%N)
+  ! curl -fs -m 10 -X PUT -H "X-Consul-Token: $(cat ${managementTokenFile})" 127.0.0.1:8500/v1/kv/$key ||
+    echo $key >>/root/acknowledged
 done`;
 
+const unit = "[Service]\nExecStart=sh /root/load.sh\nStandardOutput=null\n[Install]\nWantedBy=multi-user.target\n";
+
+/** The writes continue after a reboot. */
 export async function startWriteLoad(server: Machine): Promise<void> {
-  await server.exec("cat >/run/load.sh && systemd-run --unit=load sh /run/load.sh", { input: script });
+  await server.run("cat >/root/load.sh", { input: script });
+  await server.run("cat >/etc/systemd/system/load.service && systemctl enable --now load", { input: unit });
 }
 
 /**
@@ -21,8 +24,8 @@ export async function startWriteLoad(server: Machine): Promise<void> {
  * @param consul runs the Consul CLI with the given arguments
  */
 export async function assertNoWriteLost(server: Machine, consul: (args: string) => Promise<string>): Promise<void> {
-  await server.run("systemctl stop load");
-  const acknowledged = (await server.run("cat /run/acknowledged")).trim().split("\n");
+  await server.run("systemctl disable --now load");
+  const acknowledged = (await server.run("cat /root/acknowledged")).trim().split("\n");
   const stored = new Set((await consul("kv get -keys load/")).split("\n"));
   const lost = acknowledged.filter((key) => !stored.has(key));
 

@@ -22,6 +22,8 @@ import { managementTokenFile } from "../../support/system/write-load";
 export class DeployedServers {
   /** While it is set, ECS starts no instance. */
   isOutOfStock = false;
+  /** Runs before ECS reboots an instance. It may throw, or return "ignore" for a request that succeeds without effect. */
+  onReboot: () => Promise<"ignore" | undefined> | "ignore" | undefined = () => undefined;
 
   // Set by `deploy`.
   network!: Network;
@@ -45,6 +47,8 @@ export class DeployedServers {
         if (this.isOutOfStock) throw new ErrorResponse(403, "OperationDenied.NoStock");
         return this.ecs.handlers["ecs:StartInstance"](params);
       },
+      "ecs:RebootInstance": async (params) =>
+        (await this.onReboot()) === "ignore" ? {} : this.ecs.handlers["ecs:RebootInstance"](params),
     });
     defer(() => alicloud.stop());
     Object.assign(project.envVars, alicloud.env, { KUBECONFIG: join(project.workDir, "no-kubeconfig") });
