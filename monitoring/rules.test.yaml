@@ -351,6 +351,43 @@ tests:
               action: "Free space or expand the disk. A server whose disk is full is stopped"
               runbook_url: docs/runbooks/disk-full.md
 
+  - name: ConsulServerSystemDisk fires for space and inodes, and only for servers
+    interval: 1m
+    input_series:
+      - series: 'node_filesystem_size_bytes{instance="a", mountpoint="/opt/consul"}'
+        values: "100x5"
+      - series: 'node_filesystem_size_bytes{instance="a", mountpoint="/"}'
+        values: "100x5"
+      - series: 'node_filesystem_avail_bytes{instance="a", mountpoint="/"}'
+        values: "1x5"
+      - series: 'node_filesystem_size_bytes{instance="b", mountpoint="/opt/consul"}'
+        values: "100x5"
+      - series: 'node_filesystem_files{instance="b", mountpoint="/var"}'
+        values: "100x5"
+      - series: 'node_filesystem_files_free{instance="b", mountpoint="/var"}'
+        values: "2x5"
+      - series: 'node_filesystem_size_bytes{instance="other", mountpoint="/"}'
+        values: "100x5"
+      - series: 'node_filesystem_avail_bytes{instance="other", mountpoint="/"}'
+        values: "1x5"
+    alert_rule_test:
+      - eval_time: 30s
+        alertname: ConsulServerSystemDisk
+        exp_alerts: []
+      - eval_time: 3m
+        alertname: ConsulServerSystemDisk
+        exp_alerts:
+          - exp_labels: { instance: a, severity: critical }
+            exp_annotations:
+              summary: "The system disk of Consul server a has 1% of its space or inodes left"
+              action: "Delete files there, before an update or a reboot needs the room"
+              runbook_url: docs/runbooks/disk-full.md#free-the-system-disk
+          - exp_labels: { instance: b, severity: critical }
+            exp_annotations:
+              summary: "The system disk of Consul server b has 2% of its space or inodes left"
+              action: "Delete files there, before an update or a reboot needs the room"
+              runbook_url: docs/runbooks/disk-full.md#free-the-system-disk
+
   - name: ConsulServerDiskUnmonitored fires if no source reports the disks
     interval: 1m
     input_series:

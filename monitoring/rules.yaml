@@ -162,6 +162,21 @@ groups:
           action: "Free space or expand the disk. A server whose disk is full is stopped"
           runbook_url: docs/runbooks/disk-full.md
 
+      # Only node_exporter reports a system disk. The data disk's mount point tells a server from other hosts.
+      - alert: ConsulServerSystemDisk
+        expr: |-
+          min by (instance) (
+            node_filesystem_avail_bytes{mountpoint=~"/|/var|/var/(lib|log|tmp)"} / node_filesystem_size_bytes < 0.1
+            or node_filesystem_files_free{mountpoint=~"/|/var|/var/(lib|log|tmp)"} / node_filesystem_files < 0.1
+          )
+          and on (instance) node_filesystem_size_bytes{mountpoint="/opt/consul"}
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The system disk of Consul server {{ $labels.instance }} has {{ $value | humanizePercentage }} of its space or inodes left"
+          action: "Delete files there, before an update or a reboot needs the room"
+          runbook_url: docs/runbooks/disk-full.md#free-the-system-disk
+
       - alert: ConsulServerDiskUnmonitored
         expr: count(up{job="consul-servers"} == 1) - (count(consul:data_disk_free:ratio{resource="space"}) or vector(0)) > 0
         for: 1h

@@ -12,7 +12,7 @@ import type { RemovedNodes } from "./removed-nodes";
 import { buildReplicaStatus, findReplicaProblems, ReplicaListing, ReplicaStatus } from "./replica";
 import { findUnsyncedServiceProblems, listRotationToDos } from "./rotations";
 import { evaluateRunningConfig } from "./running-config";
-import { evaluateServers, listMissingPackages, ServerStatus } from "./servers";
+import { evaluateServers, listMissingPackages, listPendingReboots, ServerStatus } from "./servers";
 import { buildSnapshotStatus, findSnapshotProblems, SnapshotStatus } from "./snapshots";
 
 // `status --json` prints the interface below, so its field names are part of the public API.
@@ -88,6 +88,7 @@ export function evaluateHealth(
   toDo.push(...listRotationToDos([stack, namedStack], results.unsynced), ...omissions, ...runningConfig.omissions);
   toDo.push(...(results.cache?.toDo ?? []), ...(results.controller?.toDo ?? []), ...(results.removedNodes?.toDo ?? []));
   toDo.push(...(results.injection?.toDo ?? []), ...listMissingPackages(results.servers));
+  toDo.push(...listPendingReboots(servers, stack));
   if (migration && !("problem" in agents)) {
     // During a migration, instances can still be deregistered without a token, so none is orphaned.
     agents = { ...agents, abandoned: [] };

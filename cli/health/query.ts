@@ -13,6 +13,11 @@ import { OrphanedInstance, parseOrphanedInstances } from "./orphaned-instances";
 import { PeerStatus, queryPeers } from "./peers";
 import { queryUnsyncedServices, UnsyncedServices } from "./rotations";
 
+export interface Capacity {
+  readonly size: number;
+  readonly free: number;
+}
+
 /** What a server reports about itself. Values that it could not determine are undefined. */
 export interface ServerFacts {
   readonly version?: string | undefined;
@@ -21,7 +26,13 @@ export interface ServerFacts {
   /** Expiry of the certificate that the server presents. */
   readonly certificateExpires?: Date | undefined;
   /** The file system of the data directory, in KiB. */
-  readonly disk?: { readonly size: number; readonly free: number } | undefined;
+  readonly disk?: Capacity | undefined;
+  readonly inodes?: Capacity | undefined;
+  /** The same for the fullest file system of an instance's system disk. */
+  readonly systemDisk?: Capacity | undefined;
+  readonly systemInodes?: Capacity | undefined;
+  /** Whether an instance needs a reboot to finish an OS update. */
+  readonly needsReboot?: boolean | undefined;
   /** Consul's systemd units that have failed. */
   readonly failedUnits: readonly string[];
   /** Set if the instance cannot refuse agents while it catches up. */
@@ -182,7 +193,7 @@ function parseServerResult(host: Host, result: CommandResult | undefined): Queri
 export function parseServerFacts(lines: readonly string[]): ServerFacts {
   const getValues = (key: string) =>
     lines.filter((line) => line.startsWith(`${key} `)).map((line) => line.slice(key.length + 1));
-  const [size, free] = (getValues("disk")[0] ?? "").split(" ").map(Number);
+  const [reboot] = getValues("reboot");
   const config = getValues("config")[0]?.split(",");
   const flapping = getValues("flapping");
 
@@ -190,13 +201,22 @@ export function parseServerFacts(lines: readonly string[]): ServerFacts {
     version: getValues("version")[0],
     ...(config && { config }),
     certificateExpires: parseDate(getValues("certificate")[0]),
-    disk: size === undefined || free === undefined ? undefined : { size, free },
+    disk: parseCapacity(getValues("disk")[0]),
+    inodes: parseCapacity(getValues("inodes")[0]),
+    systemDisk: parseCapacity(getValues("system-disk")[0]),
+    systemInodes: parseCapacity(getValues("system-inodes")[0]),
+    needsReboot: reboot === undefined ? undefined : reboot === "yes",
     failedUnits: getValues("failed"),
     ...(getValues("missing").includes("nftables") && { lacksNftables: true }),
     ...(flapping.length > 0 && { flapping }),
     snapshotTaken: parseSnapshotTime(getValues("snapshot")[0] ?? ""),
     snapshot: parseSnapshotMetrics(getValues("metrics")[0] ?? ""),
   };
+}
+
+function parseCapacity(text = ""): Capacity | undefined {
+  const [size = NaN, free = NaN] = text.split(" ").map(Number);
+  return size > 0 && Number.isFinite(free) ? { size, free } : undefined;
 }
 
 /** The name of a snapshot file starts with a timestamp such as 20270601T023000Z. */

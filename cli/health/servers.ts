@@ -4,6 +4,7 @@ import { formatCommand, formatDocsPath } from "../../lib/util/hints";
 import { formatDeployHint, formatStackOptions } from "../deployment/hints";
 import type { Stack } from "../deployment/stack";
 import { Finding, withRunbook } from "../report/finding";
+import { findDiskProblems, getFreeFraction, lacksSpaceForCommands } from "./disks";
 import { describeExpiration, Expiration, toExpiration } from "./keys";
 import type { QueriedServer } from "./query";
 import { cannotForward, explainUnreachableLeader, getQuorumState, QuorumState } from "./quorum";
@@ -23,12 +24,13 @@ export interface ServerStatus {
   readonly certificate: Expiration | undefined;
   /** The free fraction of the data disk, from 0 to 1. */
   readonly diskFree: number | undefined;
+  /** The same for the system disk. Only on ECS. */
+  readonly systemDiskFree: number | undefined;
+  /** Whether the instance needs a reboot to finish an OS update. Only on ECS. */
+  readonly needsReboot?: "yes" | "no" | "unknown";
   /** Whether the quorum gate considers this server safe to stop now, and if not, why. */
   readonly mayGoDown: { readonly ok: boolean; readonly reasons: readonly string[] };
 }
-
-/** Raft and a snapshot need this fraction of the data disk to be free. snapshot.sh reserves the same amount. */
-const minDiskFree = 0.1;
 
 const quorumProblems: Readonly<Record<Exclude<QuorumState, "held">, string>> = {
   lost:
@@ -48,9 +50,10 @@ export function evaluateServers(stack: Stack, found: readonly QueriedServer[], n
   const { settings } = stack;
   const queried = found.map((server) => preferRestartToReboot(server, stack));
   const samples = getLatestSamples(queried);
-  const servers = queried.map((server) =>
-    buildServerStatus(server, samples.at(-1), checkSafeToStop(server.name, queried, settings), now),
-  );
+  const servers = queried.map((server) => ({
+    ...buildServerStatus(server, samples.at(-1), checkSafeToStop(server.name, queried, settings), now),
+    ...(settings.servers?.platform === "ecs" && { needsReboot: getRebootState(server) }),
+  }));
 
   const quorum = getQuorumState(queried, samples.at(-1), settings);
 
@@ -63,6 +66,7 @@ export function evaluateServers(stack: Stack, found: readonly QueriedServer[], n
       ...findQuorumProblems(queried, settings, quorum),
       ...findFlappingFaults(queried),
       ...servers.flatMap((server) => findServerProblems(server, stack)),
+      ...queried.flatMap((server) => findDiskProblems(server, stack)),
       ...queried.flatMap((server) => findFailedUnits(server, stack)),
       ...withRunbook(formatDocsPath("runbooks/server-down.md"), findMissingCertificates(queried)),
       ...withRunbook(formatDocsPath("runbooks/drift.md"), findMissingPrograms(queried, stack)),
@@ -72,8 +76,12 @@ export function evaluateServers(stack: Stack, found: readonly QueriedServer[], n
   };
 }
 
-/** An instance that still runs commands needs no reboot, which would also bypass the quorum gate. */
+/**
+ * An instance that still runs commands needs no reboot, which would also bypass the quorum gate. One whose system disk is
+ * full may not return from it.
+ */
 function preferRestartToReboot(server: QueriedServer, stack: Stack): QueriedServer {
+  if (lacksSpaceForCommands(server)) return { ...server, host: { ...server.host, restartCommand: undefined } };
   if (stack.settings.servers?.platform !== "ecs" || getSamples(server.view).length === 0) return server;
 
   const restartCommand = formatCommand("server", `restart ${server.name} ${formatStackOptions(stack)}`);
@@ -121,7 +129,7 @@ function buildServerStatus(
   safeToStop: ServerStatus["mayGoDown"],
   now: Date,
 ): ServerStatus {
-  const { certificateExpires, disk } = facts ?? {};
+  const { certificateExpires, disk, systemDisk } = facts ?? {};
   return {
     name,
     // The released JSON has the reason in this field.
@@ -131,9 +139,15 @@ function buildServerStatus(
     role: getRaftRole(name, sample),
     version: facts?.version ?? sample?.health?.Servers.find(({ Name }) => Name === name)?.Version,
     certificate: certificateExpires && toExpiration(`certificate of ${name}`, certificateExpires, now),
-    diskFree: disk && disk.free / disk.size,
+    diskFree: getFreeFraction(disk),
+    systemDiskFree: getFreeFraction(systemDisk),
     mayGoDown: safeToStop,
   };
+}
+
+function getRebootState({ facts }: QueriedServer): NonNullable<ServerStatus["needsReboot"]> {
+  if (facts?.needsReboot === undefined) return "unknown";
+  return facts.needsReboot ? "yes" : "no";
 }
 
 function isResponding({ view }: Pick<QueriedServer, "view">): boolean {
@@ -200,7 +214,7 @@ function findFlappingFaults(servers: readonly QueriedServer[]): Finding[] {
 
 function findServerProblems(server: ServerStatus, stack: Stack): Finding[] {
   const { version: desiredVersion, certificates } = stack.settings;
-  const { name, version, certificate, diskFree } = server;
+  const { name, version, certificate } = server;
   const problems: Finding[] = [];
 
   if (version !== undefined && !isSameVersion(version, desiredVersion)) {
@@ -215,14 +229,6 @@ function findServerProblems(server: ServerStatus, stack: Stack): Finding[] {
       message: `the ${certificate.what} ${describeExpiration(certificate)}: ${formatDeployHint(stack)} to renew it`,
       status: "fail",
       docs: formatDocsPath("runbooks/certificate-expired.md"),
-    });
-  }
-  if (diskFree !== undefined && diskFree < minDiskFree) {
-    const percent = Math.round(diskFree * 100);
-    problems.push({
-      message: `${name} is low on disk space (${percent}% free): expand the data disk or keep fewer snapshots`,
-      status: "fail",
-      docs: formatDocsPath("runbooks/disk-full.md"),
     });
   }
   return problems;
@@ -241,6 +247,25 @@ function selectUnitRunbook(unit: string): string {
   if (unit.startsWith("consul-snapshot")) return formatDocsPath("runbooks/snapshots-failing.md");
   if (unit.startsWith("consul-alerts")) return formatDocsPath("operations/alerts.md#troubleshooting");
   return formatDocsPath("runbooks/troubleshooting.md#consul-does-not-start-on-a-server");
+}
+
+export function listPendingReboots(servers: readonly ServerStatus[], stack: Stack): string[] {
+  const pending = servers.filter(({ needsReboot }) => needsReboot === "yes").map(({ name }) => name);
+  // A server that does not respond is a problem already.
+  const unknown = servers
+    .filter((server) => server.needsReboot === "unknown" && server.responds)
+    .map(({ name }) => name);
+  const toDo: string[] = [];
+
+  if (pending.length > 0) {
+    const command = formatCommand("server", `restart ${pending.join(" ")} --reboot ${formatStackOptions(stack)}`);
+    toDo.push(`reboot ${pending.join(", ")} to finish an OS update: \`${command}\``);
+  }
+  if (unknown.length > 0) {
+    const page = formatDocsPath("operations/servers.md#patch-the-operating-system");
+    toDo.push(`it is unknown whether an OS update needs a reboot of ${unknown.join(", ")} (${page})`);
+  }
+  return toDo;
 }
 
 export function listMissingPackages(servers: readonly QueriedServer[]): string[] {

@@ -5,7 +5,7 @@
 import sys
 import time
 from typing import Optional, Tuple
-from checks import check_certificates, check_disk, check_servers, check_snapshots
+from checks import check_certificates, check_data_disk, check_servers, check_snapshots, check_system_disk
 from incidents import CLOSED, Reporter, read_record
 from store import DeniedError, LocalStore, SharedStore, read_file, write_file
 from timer import Observation
@@ -48,7 +48,8 @@ def run_checks(reporter: Reporter, saved: dict, is_heartbeat_due: bool) -> bool:
     local = LocalStore(saved.setdefault("records", {}))
     failed_runs = state["failedRuns"] = [at for at in state.get("failedRuns", []) if time.monotonic() - at < 180]
 
-    reporter.report(local, check_disk(config))
+    reporter.report(local, check_data_disk(config))
+    reporter.report(local, check_system_disk(config))
 
     # While the cluster is healthy, one write a minute is enough, and keeps the Raft log small.
     leader = find_leader(config)
@@ -88,6 +89,15 @@ def send_heartbeat(config: dict) -> str:
         return f"cannot send the heartbeat: {error}\n"
 
 
+# A failure must not fail the unit, which would mean that messages are not delivered. The next run tries again.
+def save_for_next_boot(config: dict, saved: dict) -> None:
+    try:
+        if saved != parse_object(read_file(config["savedFile"])):
+            write_file(config["savedFile"], saved)
+    except OSError as error:
+        print(f"cannot save the state, so a reboot may repeat a message: {error.strerror}")
+
+
 # The state is in memory, so that a full disk cannot repeat or block a message. Only `saved` must survive a reboot.
 def monitor(config: dict) -> bool:
     state = parse_object(read_file(config["stateFile"]))
@@ -108,8 +118,7 @@ def monitor(config: dict) -> bool:
     state.pop("timers", None)
 
     write_file(config["stateFile"], state)
-    if saved != parse_object(read_file(config["savedFile"])):
-        write_file(config["savedFile"], saved)
+    save_for_next_boot(config, saved)
     return "failure" not in state
 
 

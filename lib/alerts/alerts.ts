@@ -31,6 +31,7 @@ export const runbooks = {
   ConsulWritesFailing: "runbooks/quorum-lost",
   ConsulServerDown: "runbooks/server-down",
   ConsulServerDisk: "runbooks/disk-full",
+  ConsulServerSystemDisk: "runbooks/disk-full",
   ConsulSnapshotOld: "runbooks/snapshots-failing",
   ConsulServerCertificateExpiring: "runbooks/certificate-expired",
   ConsulCheckFailing: "operations/alerts",
@@ -42,6 +43,7 @@ const modules = ["webhook", "store", "timer", "incidents", "writes", "checks", "
 
 const scriptPath = `${scriptDir}/alerts.py`;
 const configPath = `${scriptDir}/alerts.json`;
+const savedDir = "/var/lib/consul-alerts";
 const shellCommand = `exec \`command -v python3 || echo /usr/libexec/platform-python\` -ISu ${scriptPath} ${configPath}`;
 
 export const sendTestAlert: Command = [{ script: "alerts/test.sh", args: [scriptPath, shellCommand] }];
@@ -91,13 +93,14 @@ function buildScriptConfig(alerts: AlertConfig, sender: string): object {
     dataDir: `${dataMount}/data`,
     watchdogMarker,
     stateFile: "/run/consul-alerts/state",
-    savedFile: "/var/lib/consul-alerts/state",
+    savedFile: `${savedDir}/state`,
   };
 }
 
 /**
  * Independent of Consul, its disk and the watchdog, so it runs when they fail, and a slow receiver delays none of them.
  * The first condition disables it until the script has arrived, and after a rollback to a release without it.
+ * StateDirectory, and PrivateDevices in an older systemd, could keep it from starting while the system disk is full.
  */
 const service = `[Unit]
 Description=Alerts of Consul
@@ -108,16 +111,17 @@ ConditionPathExists=!${leftMarker}
 Type=oneshot
 SyslogLevel=notice
 LogLevelMax=notice
+ExecStartPre=-+/bin/mkdir -p ${savedDir}
 ExecStart=/bin/sh -c '${shellCommand}'
 TimeoutStartSec=5min
 SuccessExitStatus=SIGTERM
 RuntimeDirectory=consul-alerts
 RuntimeDirectoryPreserve=yes
-StateDirectory=consul-alerts
+ReadWritePaths=-${savedDir}
 NoNewPrivileges=yes
 ProtectSystem=strict
 ProtectHome=yes
-PrivateDevices=yes
+DevicePolicy=closed
 CapabilityBoundingSet=CAP_DAC_READ_SEARCH
 IPAddressDeny=100.100.100.200
 `;

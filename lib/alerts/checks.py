@@ -4,12 +4,33 @@ import os
 import re
 import subprocess
 import time
-from typing import Iterator
+from typing import Iterator, List
 from store import SharedStore, decode_value, query, read_file
 from timer import Observation, measure_unchanged
 
+# A hardened image has several partitions. diagnostics/status.sh has the same list.
+SYSTEM_PATHS = ["/", "/var/lib", "/var/log", "/var/tmp"]
 
-def check_disk(config: dict) -> Iterator[Observation]:
+
+# Reports the scarcest resource of the file systems at these paths.
+def check_capacity(incident: str, disk_name: str, paths: List[str]) -> Iterator[Observation]:
+    disks = [os.statvfs(path) for path in paths]
+    space = min(disk.f_bavail / disk.f_blocks for disk in disks)
+    # Some file systems have no inode limit.
+    inodes = min(disk.f_favail / disk.f_files if disk.f_files else 1 for disk in disks)
+    free, resource = (inodes, " of its inodes") if inodes < space else (space, "")
+
+    # The gap keeps a disk that hovers at the threshold from opening one incident after another.
+    if not 0.1 <= free < 0.12:
+        yield Observation(incident, free < 0.1, f"{disk_name} has {int(free * 100)}%{resource} free")
+
+
+def check_system_disk(config: dict) -> Iterator[Observation]:
+    name = config["source"]["sender"]
+    yield from check_capacity(f"ConsulServerSystemDisk/{name}", f"the system disk of {name}", SYSTEM_PATHS)
+
+
+def check_data_disk(config: dict) -> Iterator[Observation]:
     name = config["source"]["sender"]
     incident = f"ConsulServerDisk/{name}"
 
@@ -17,13 +38,8 @@ def check_disk(config: dict) -> Iterator[Observation]:
     cause = read_file(config["watchdogMarker"])
     if re.fullmatch("disk-[a-z-]{4,9}|stuck", cause):
         yield Observation(incident, True, f"the watchdog has stopped {name}: {cause}")
-        return
-
-    disk = os.statvfs(config["dataDir"])
-    free = disk.f_bavail / disk.f_blocks
-    # The gap keeps a disk that hovers at the threshold from opening one incident after another.
-    if not 0.1 <= free < 0.12:
-        yield Observation(incident, free < 0.1, f"the data disk of {name} has {int(free * 100)}% free")
+    else:
+        yield from check_capacity(incident, f"the data disk of {name}", [config["dataDir"]])
 
 
 # Whether an operation holds the lock. One that was killed leaves the key behind, but no longer renews it.

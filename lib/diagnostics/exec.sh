@@ -16,6 +16,8 @@ for parent in "${TMPDIR:-/var/tmp}" /tmp /dev/shm; do
   # BusyBox's `test -w` reads only the mode, and so overlooks a read-only file system.
   if touch "$parent/.consul-probe.$$" 2>/dev/null; then rm -f "$parent/.consul-probe.$$" && break; fi
 done
+# The disk may have filled up, or have been freed, since an earlier step.
+for earlier in /var/tmp /tmp /dev/shm; do [ ! -d "$earlier/consul-exec-$2" ] || parent=$earlier; done
 step=$1 directory=$parent/consul-exec-$2 bytes=${3:-0}
 
 encode() { base64 | tr -d '\n'; }

@@ -3,6 +3,7 @@
 # An argument is empty if the platform has no such thing. Unavailable values are omitted. FIELDS are space-separated
 # paths in /v1/agent/self.
 # @include scripts/json.sh
+# @include diagnostics/reboot-required.sh
 export API_SECONDS=3
 report() { [ -z "$2" ] || echo "$1 $2"; }
 
@@ -17,7 +18,14 @@ if self=$(api_rows agent/self . Config.Version DebugConfig.BindAddr $4 2>/dev/nu
     sed -n 's/^\* *expire date: //p')"
 fi
 
-report disk "$(df -Pk "$1" 2>/dev/null | awk 'NR == 2 { print $2, $4 }')"
+# measure -k|-i PATH...: prints the total and the free KiB or inodes of the fullest file system. Some have no inode limit.
+measure() {
+  df -P "$@" 2>/dev/null |
+    awk 'NR > 1 && $2 > 0 && (!total || $4 / $2 < free / total) { total = $2; free = $4 } END { if (total) print total, free }'
+}
+
+report disk "$(measure -k "$1")"
+report inodes "$(measure -i "$1")"
 
 if [ -n "$2" ]; then
   # Names start with a timestamp, so the last one is the newest.
@@ -32,6 +40,11 @@ case $metrics in *consul_snapshot_last_success*) report metrics "$metrics" ;; es
 if [ -n "$3" ]; then
   systemctl list-units --failed --plain --no-legend "$3" | while read -r unit _; do report failed "$unit"; done
   [ ! -e /usr/local/lib/consul/catch-up.sh ] || [ -x /usr/sbin/nft ] || report missing nftables
+  report reboot "$(check_reboot_required '')"
+
+  # A hardened image has several partitions. alerts/checks.py has the same list.
+  report system-disk "$(measure -k / /var/lib /var/log /var/tmp)"
+  report system-inodes "$(measure -i / /var/lib /var/log /var/tmp)"
 
   # Only while the alerts run (alerts/incidents.py).
   find /run/consul-alerts/state -mmin -2 2>/dev/null | while read -r file; do

@@ -6,6 +6,10 @@ find "${directory%/*}" -maxdepth 1 -name 'consul-output.*' -mtime +0 -exec rm -r
 mkdir -m 0700 "$directory" || exit 1
 trap 'rm -rf "$directory"' EXIT
 
+# Scripts need temporary files, and so do the here-documents of bash. If the system disk is full, they go to memory.
+df -k --output=avail,iavail,itotal /tmp /var/tmp 2>&- | awk 'NR>1 && ($1<65536 || $3 && $2<100) {exit 1}' ||
+  export TMPDIR=/dev/shm
+
 run_command </dev/null >"$directory/stdout" 2>"$directory/stderr"
 status=$?
 if [ "$status" -ne 0 ]; then

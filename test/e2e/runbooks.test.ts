@@ -126,6 +126,7 @@ describe("runbooks, as printed, on real nodes and cloud-init servers", function 
     for (const text of ["dataDisk.size", "consul-alicloud server"]) {
       page.skip(text, "test/engine/runbooks.test.ts runs it");
     }
+    page.skip("--inodes", "test/system/machine-system-disk.test.ts runs it");
     page.skip("storage.size", "these servers are not pods");
     page.assertComplete();
   });

@@ -167,7 +167,7 @@ class Instance:
         self.script.update(
             request=self.request,
             time=SimpleNamespace(gmtime=time.gmtime, strftime=time.strftime, **clock),
-            os=SimpleNamespace(statvfs=lambda path: SimpleNamespace(f_bavail=50, f_blocks=100)),
+            os=SimpleNamespace(statvfs=lambda path: SimpleNamespace(f_bavail=50, f_blocks=100, f_files=0)),
             read_file=lambda path: self.files.get(path, ""),
             write_file=lambda path, value: self.files.update({path: json.dumps(value)}),
             read_expiries=lambda *args: [EPOCH * 2],

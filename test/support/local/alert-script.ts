@@ -21,7 +21,7 @@ now, error, free, address = float(sys.argv.pop(1)), int(sys.argv.pop(1)), int(sy
 time.time, time.monotonic = lambda: now + error, lambda: now
 connect = socket.create_connection
 socket.create_connection = lambda target, timeout, *_: connect(target, timeout, (address, 0))
-os.statvfs = lambda path: types.SimpleNamespace(f_bavail=free, f_blocks=100)
+os.statvfs = lambda path: types.SimpleNamespace(f_bavail=free if path.endswith("/data") else 50, f_blocks=100, f_files=0)
 sys.argv.pop(0)
 runpy.run_path(sys.argv[0])`;
 

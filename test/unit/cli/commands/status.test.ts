@@ -83,6 +83,8 @@ describe("evaluating the status of a deployment", () => {
     version: serverVersion,
     certificateExpires: inDays(200),
     disk: { size: 100, free: 50 },
+    systemDisk: { size: 100, free: 50 },
+    needsReboot: false,
     failedUnits: [],
     snapshotTaken: inDays(0, -1),
     snapshot: { at: inDays(0, -1), everyHours: 6, bytes: 4096 },
@@ -165,6 +167,47 @@ describe("evaluating the status of a deployment", () => {
         match(problems.join(), /^agents are unreachable: b;/);
       }
     });
+  });
+
+  const diskCases: readonly [string, Partial<ServerFacts>, RegExp][] = [
+    ["a data disk without inodes", { inodes: { size: 100, free: 1 } }, /^consul-2 is low on inodes \(1% free\)/],
+    ["a filling system disk", { systemDisk: { size: 100, free: 9 } }, /^the system disk of consul-2 is low on disk/],
+    ["a system disk without inodes", { systemInodes: { size: 9, free: 0 } }, /^the system disk .* low on inodes/],
+    ["a system disk of unknown size", { systemDisk: undefined }, /^consul-2 does not report the size/],
+  ];
+  for (const [subject, facts, message] of diskCases) {
+    it(`reports ${subject}`, () => {
+      const results = buildResults({ facts: (name) => (name === "consul-2" ? facts : {}) });
+      const { problems } = evaluateHealth(stack, results, now).status;
+
+      equal(problems.length, 1);
+      match(problems.join(), message);
+    });
+  }
+
+  it("names the system disk if Cloud Assistant cannot store a command, and does not suggest a reboot", () => {
+    const view = { problem: "the command ended with status Error: SaveScriptFileFailed, no space left on device" };
+    const results = buildResults({
+      server: ({ name, host }) =>
+        name === "consul-2" ? { view, facts: undefined, host: { ...host, restartCommand: "RebootInstance" } } : {},
+    });
+    const problems = evaluateHealth(stack, results, now).status.problems.join("\n");
+
+    match(problems, /^consul-2 cannot run commands, because its system disk or \/run is full/m);
+    doesNotMatch(problems, /RebootInstance/);
+  });
+
+  it("lists the servers that need a reboot and those that cannot tell, and stays healthy", () => {
+    const needsReboot: Record<string, boolean> = { "consul-1": true, "consul-2": false };
+    const results = buildResults({ facts: (name) => ({ needsReboot: needsReboot[name] }) });
+    const { toDo, problems, servers } = evaluateHealth(stack, results, now).status;
+
+    deepEqual(problems, []);
+    deepEqual(
+      servers.map((server) => server.needsReboot),
+      ["yes", "no", "unknown"],
+    );
+    match(toDo.join("\n"), /^reboot consul-1 .*restart consul-1 --reboot --stack prod`\nit is unknown .* consul-3 /);
   });
 
   it("asks for nftables where it is missing, without reporting a problem", () => {
@@ -554,6 +597,10 @@ describe("evaluating the status of a deployment", () => {
         "certificate Nov 29 13:40:08 2027 GMT",
         `version ${serverVersion}`,
         "disk 1000 250",
+        "inodes 90 80",
+        "system-disk 400 0",
+        "system-inodes 70 60",
+        "reboot yes",
         "snapshot 20261129T061700Z-consul-1.snap",
         `metrics ${metrics}`,
         "failed consul-acl.service",
@@ -562,6 +609,10 @@ describe("evaluating the status of a deployment", () => {
         version: serverVersion,
         certificateExpires: new Date("2027-11-29T13:40:08Z"),
         disk: { size: 1000, free: 250 },
+        inodes: { size: 90, free: 80 },
+        systemDisk: { size: 400, free: 0 },
+        systemInodes: { size: 70, free: 60 },
+        needsReboot: true,
         failedUnits: ["consul-acl.service"],
         snapshotTaken: new Date("2026-11-29T06:17:00Z"),
         snapshot: { at: new Date(1796000000_000), everyHours: 6, bytes: 10240 },
@@ -572,6 +623,10 @@ describe("evaluating the status of a deployment", () => {
       version: undefined,
       certificateExpires: undefined,
       disk: undefined,
+      inodes: undefined,
+      systemDisk: undefined,
+      systemInodes: undefined,
+      needsReboot: undefined,
       failedUnits: [],
       snapshotTaken: undefined,
       snapshot: undefined,
@@ -648,7 +703,13 @@ class StatusCloud extends FakeCloud {
 
     if (scripts === "instance/quorum.sh diagnostics/status.sh" && "output" in quorum) {
       const samples = quorum.output.split("\n").slice(0, Number(command[0]?.args[0]));
-      return { output: [...samples, `version ${serverVersion}`, "certificate Nov 29 13:40:08 2027 GMT"].join("\n") };
+      const facts = [
+        `version ${serverVersion}`,
+        "certificate Nov 29 13:40:08 2027 GMT",
+        "system-disk 9 5",
+        "reboot no",
+      ];
+      return { output: [...samples, ...facts].join("\n") };
     }
     if (scripts === "diagnostics/agents.sh scripts/outdated-nodes.sh scripts/without-token.sh") {
       return { output: "members 2\nconsul-1\nconsul-2\nconsul-3\n" };
