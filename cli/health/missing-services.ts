@@ -3,14 +3,16 @@
 import type { V1Pod } from "@kubernetes/client-node";
 import { isWorker, runsToCompletion } from "../../lib/apps/injection";
 import { matchesService, listsReadinessGate, readinessGate } from "../../lib/controller/runtime/config";
-import { findCondition, hasPodEnded } from "../../lib/kubernetes/pod";
-import { getWorkloadKey } from "../../lib/kubernetes/workload";
+import { findCondition, hasPodEnded, isPodReady } from "../../lib/kubernetes/pod";
+import { getWorkload, getWorkloadKey } from "../../lib/kubernetes/workload";
 import { groupBy } from "../../lib/util/collections";
 import { formatDocsPath } from "../../lib/util/hints";
 import { App, AppFault, groupPodsByApp, Instance, listServicePatterns, Registrations } from "./catalog";
 import { findUnconnectedPods } from "./labelled-pods";
 import { createPodDiagnosis, Diagnose } from "./pod-diagnosis";
 import { formatPod, isTerminating } from "./pods";
+
+const connectPage = formatDocsPath("operations/applications.md#2-connect-its-pods");
 
 export function findMissingServices(all: Registrations): AppFault[] {
   const current = { ...all, pods: all.pods.filter((pod) => !hasPodEnded(pod)) };
@@ -60,11 +62,12 @@ function findAppsWithoutInstance(
   const lasting = pods.filter((pod) => !isTerminating(pod) && !runsToCompletion(pod));
   const podsByApp = groupPodsByApp(missing, lasting);
 
-  // An application whose pods are all workers has said that it registers nothing.
-  const deployed = [...podsByApp].flatMap(([{ name }, ownPods]) => {
+  const deployed = [...podsByApp].flatMap(([app, ownPods]) => {
+    if (ownPods.every(isWorker)) return describeWorkersOnly(app);
+
     const unexplained = ownPods.filter((pod) => !isWorker(pod) && !waiting.has(pod));
     const describe = (some: readonly V1Pod[]) =>
-      `the application ${name} has no passing instance in ${formatPods(some)}`;
+      `the application ${app.name} has no passing instance in ${formatPods(some)}`;
     return describeCauses(unexplained, diagnose, describe);
   });
 
@@ -76,13 +79,21 @@ function findAppsWithoutInstance(
   ];
 }
 
+/** The workload that registers may have lost its label. A preset alone does not show that there is one. */
+function describeWorkersOnly({ name, services }: App): AppFault[] {
+  if (services.length === 0) return [];
+
+  const message = `the application ${name} has no passing instance, and only workers have its token`;
+  return [{ message, fix: `Connect the pods that register (${connectPage}). If none does, remove its \`services\`` }];
+}
+
 /** A new stack can have many, so they share a line. */
 function describeAbsentApps(apps: readonly App[], isInKubernetes: boolean): AppFault[] {
   if (apps.length === 0) return [];
 
-  const lack = isInKubernetes ? "no passing instance, and no workload with their token" : "no passing instance";
+  const lack = `no passing instance${isInKubernetes ? ", and no long-running workload with their token" : ""}`;
   const repair = isInKubernetes
-    ? `connect its pods (${formatDocsPath("operations/applications.md#2-connect-its-pods")})`
+    ? `connect its pods (${connectPage}), or remove its \`services\` if it registers nothing`
     : `check its token and its log (${formatDocsPath("operations/vm-agents.md")})`;
 
   const message = `these applications have ${lack}: ${apps.map(({ name }) => name).join(", ")}`;
@@ -100,8 +111,20 @@ function describeCauses(
 
   return [...groups.values()].flatMap((group) => {
     const subject = describe(group.map(({ pod }) => pod));
-    return group.slice(0, 1).map(({ message, fix }) => ({ message: `${subject}: ${message}`, fix }));
+    return group.slice(0, 1).map(({ pod, message, fix }) => ({
+      message: `${subject}: ${message}`,
+      fix: [fix, ...listReplacementSteps(pod)].join(". "),
+    }));
   });
+}
+
+/** What else it takes for a corrected manifest to reach the pod. */
+function listReplacementSteps(pod: V1Pod): string[] {
+  const { kind } = getWorkload(pod.metadata);
+  if (kind === "Pod") return ["If you change its manifest, recreate the pod"];
+  if (kind !== "StatefulSet" || isPodReady(pod)) return [];
+
+  return ["If you change the template, then delete each unready pod, because a StatefulSet's update waits for it"];
 }
 
 function formatPods(pods: readonly V1Pod[]): string {

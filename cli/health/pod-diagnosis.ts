@@ -1,7 +1,8 @@
 // Finds why a pod has no passing instance, or why its readiness gate is closed although it has one. Pure.
 
-import type { V1Pod } from "@kubernetes/client-node";
+import type { V1ContainerStatus, V1Pod } from "@kubernetes/client-node";
 import { appLabel, containerLabel } from "../../lib/apps/injection";
+import { shellQuote } from "../../lib/consul/commands";
 import { matchesService, NamespaceConfig } from "../../lib/controller/runtime/config";
 import { canOwn } from "../../lib/controller/runtime/match";
 import { Pod, summarizePod } from "../../lib/controller/runtime/pod";
@@ -76,7 +77,8 @@ function getConfig({ metadata }: V1Pod, { apps, followed }: Registrations): Name
 
 /** Each cause explains those after it. */
 function diagnose(evidence: Evidence): AppFault {
-  const early = findStoppedContainer(evidence, "new") ?? findMissingAgent(evidence);
+  const early =
+    findBlockingInitContainer(evidence) ?? findStoppedContainer(evidence, "new") ?? findMissingAgent(evidence);
   if (early) return early;
 
   if (evidence.own.length > 0) return findStoppedContainer(evidence, "exited") ?? explainOwnInstances(evidence);
@@ -93,17 +95,40 @@ function diagnose(evidence: Evidence): AppFault {
   );
 }
 
+/** Each init container must succeed, and each native sidecar must start, before the next container runs. */
+function findBlockingInitContainer({ object, pod }: Evidence): AppFault | undefined {
+  if (object.status?.phase !== "Pending") return undefined;
+
+  for (const { name, restartPolicy } of object.spec?.initContainers ?? []) {
+    const status = object.status.initContainerStatuses?.find((candidate) => candidate.name === name);
+    const isSidecar = restartPolicy === "Always";
+    if (status === undefined || (isSidecar ? status.started : status.state?.terminated?.exitCode === 0)) continue;
+
+    const kubectl = `kubectl -n ${pod.namespace}`;
+    return {
+      message: `the init container ${name} has not ${isSidecar ? "started" : "finished"}${formatReason(status)}`,
+      fix: `Read \`${kubectl} describe pod ${pod.name}\` and \`${kubectl} logs ${pod.name} -c ${name}\``,
+    };
+  }
+  return undefined;
+}
+
 function findStoppedContainer({ object, pod }: Evidence, state: "new" | "exited"): AppFault | undefined {
   const name = pod.containers.find((container) => container.state === state)?.name;
   if (name === undefined) return undefined;
 
-  const status = object.status?.containerStatuses?.find((candidate) => candidate.name === name);
-  const reason = (status?.state?.waiting ?? status?.state?.terminated)?.reason;
+  const { containerStatuses = [], initContainerStatuses = [] } = object.status ?? {};
+  const status = [...containerStatuses, ...initContainerStatuses].find((candidate) => candidate.name === name);
   const event = state === "new" ? "has not started" : "has exited";
   return {
-    message: `the container ${name} ${event}${reason === undefined ? "" : ` (${reason})`}`,
+    message: `the container ${name} ${event}${formatReason(status)}`,
     fix: `Read \`kubectl -n ${pod.namespace} describe pod ${pod.name}\``,
   };
+}
+
+function formatReason(status: V1ContainerStatus | undefined): string {
+  const reason = (status?.state?.waiting ?? status?.state?.terminated)?.reason;
+  return reason === undefined ? "" : ` (${reason})`;
 }
 
 function findMissingAgent({ pod, agent }: Evidence): AppFault | undefined {
@@ -131,7 +156,7 @@ function explainOwnInstances(evidence: Evidence): AppFault {
 
   const failing = own.find(({ service, isPassing }) => !isPassing && (!unused || matchesService(unused, service)));
   if (failing) {
-    const checks = `--stack ${stackName} -- consul watch -type=checks -service=${failing.service}`;
+    const checks = `--stack ${stackName} -- consul watch -type=checks -service=${shellQuote(failing.service)}`;
     return {
       message: `a check of the instance of ${failing.service} fails`,
       fix: `Read its output with \`${formatCommand("exec", checks)}\``,

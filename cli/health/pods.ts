@@ -56,6 +56,7 @@ export function describeWorkloads<T>(pods: readonly V1Pod[], describe: (name: st
 export function formatRecreateHint({ metadata }: V1Pod): string {
   const workload = getWorkload(metadata);
   if (workload.kind === "Pod") return "Recreate it";
-  if (workload.kind !== "Deployment") return `Recreate the pods of ${formatWorkload(workload)}`;
+  if (workload.kind === "Job") return `Recreate ${formatWorkload(workload)}`;
+  if (workload.kind !== "Deployment") return `Delete the pods of ${formatWorkload(workload)} one at a time`;
   return `Run \`kubectl -n ${metadata?.namespace} rollout restart ${formatWorkload(workload)}\``;
 }

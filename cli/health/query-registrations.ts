@@ -2,7 +2,7 @@ import type { V1Pod } from "@kubernetes/client-node";
 import { ConsulClient, getAll } from "../../lib/consul/api/client";
 import { reservedServices } from "../../lib/consul/acl/logins";
 import { matchesService } from "../../lib/controller/runtime/config";
-import { connectToApi, KubernetesApi } from "../../lib/kubernetes/api";
+import { connectToApi, hasStatus, KubernetesApi } from "../../lib/kubernetes/api";
 import { KubernetesObject, ObjectCache } from "../../lib/kubernetes/object-cache";
 import { escapeControlCharacters } from "../../lib/util/escape";
 import type { PlainSettings } from "../../settings";
@@ -85,7 +85,8 @@ export async function compareRegistrations(
   }
 
   const { api, namespace: consulNamespace } = await connect();
-  const podCache = new ObjectCache<V1Pod & KubernetesObject>(api, "/api/v1/pods");
+  const createPodCache = () => new ObjectCache<V1Pod & KubernetesObject>(api, "/api/v1/pods");
+  const podCache = createPodCache();
   const pods = await podCache.poll();
   const instances = await listInstances(consul, services);
 
@@ -100,7 +101,11 @@ export async function compareRegistrations(
   if (!hasSuspects) return { missing: misplaced, wrong: misdirected };
 
   // Leaves out the pods that started or stopped while the catalog was read.
-  const later = await podCache.poll();
+  const later = await podCache.poll().catch((error: unknown) => {
+    // A second poll watches, which is a permission of its own.
+    if (!hasStatus(error, 403)) throw error;
+    return createPodCache().poll();
+  });
   const confirmed = new Set(findWrongRegistrations({ ...first, pods: later }));
   const uids = new Set(pods.map(({ metadata }) => metadata.uid));
   const remaining = later.filter(({ metadata }) => uids.has(metadata.uid));

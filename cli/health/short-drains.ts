@@ -3,11 +3,14 @@
 import type { V1Container, V1Pod } from "@kubernetes/client-node";
 import { isWorker } from "../../lib/apps/injection";
 import { listsReadinessGate } from "../../lib/controller/runtime/config";
+import { listSecrets } from "../../lib/controller/runtime/pod";
+import type { ContainerObject, PodObject } from "../../lib/controller/runtime/pod-object";
+import { getAppSecretName } from "../../lib/update/resource-names";
 import { groupBy } from "../../lib/util/collections";
 import { RegisteredPod, usesHooks } from "./app-pods";
 import { App, groupPodsByApp, Registrations } from "./catalog";
 import { findInjectedApp } from "./labelled-pods";
-import { describeWorkloads, formatRecreateHint, isTerminating, listContainers } from "./pods";
+import { describeWorkloads, formatRecreateHint, isTerminating } from "./pods";
 
 /** Kubernetes' default, which the application keeps for its own shutdown. */
 const defaultGraceSeconds = 30;
@@ -22,13 +25,19 @@ export function findShortDrains(registrations: Registrations, registered: readon
     (pod) => !isWorker(pod) && !isTerminating(pod) && !pod.spec?.containers.some(usesHooks),
   );
 
-  function listServing(pod: V1Pod): V1Container[] {
+  function listServing(pod: V1Pod, app: App): V1Container[] {
     const names = entriesByPod.get(pod)?.flatMap(({ containers }) => containers.map(({ name }) => name));
-    return listContainers(pod).filter(({ name }) => names?.includes(name));
+    const containers = pod.spec?.containers ?? [];
+    const serving = containers.filter(({ name }) => names?.includes(name));
+    if (serving.length > 0) return serving;
+
+    // A native sidecar has the port. It outlives the other containers, and may only forward to one of them.
+    const holders = containers.filter((container) => hasToken(pod, container, app));
+    return holders.length > 0 ? holders : containers;
   }
 
   return [...groupPodsByApp(registrations.apps, pods)].flatMap(([app, ownPods]) => {
-    const explainPod = (pod: V1Pod) => explain(pod, listServing(pod), app, registrations);
+    const explainPod = (pod: V1Pod) => explain(pod, listServing(pod, app), app, registrations);
     return describeWorkloads(
       ownPods.filter(explainPod),
       (name, pod) =>
@@ -36,6 +45,10 @@ export function findShortDrains(registrations: Registrations, registered: readon
         `${explainPod(pod)}`,
     );
   });
+}
+
+function hasToken(pod: V1Pod, container: V1Container, { name }: App): boolean {
+  return listSecrets(pod as PodObject, [container as ContainerObject]).includes(getAppSecretName(name));
 }
 
 /** @returns the cause and its fix. Undefined if the pod serves for long enough. */

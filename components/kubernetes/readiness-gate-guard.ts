@@ -67,7 +67,7 @@ async function checkRegistered(cluster: ClusterAccess, pods: readonly Pod[], cha
   if (unregistered.length === 0) return;
 
   throw new Error(
-    `${change}, but these pods have no instance in Consul, so their replacements would never become ready: ` +
+    `${change}, but these pods lack an instance in Consul, so their replacements would never become ready: ` +
       `${formatPods(unregistered)}. ${fix}`,
   );
 }

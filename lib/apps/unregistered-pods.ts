@@ -1,8 +1,9 @@
 // Finds the pods whose readiness gate would never open, before they have one.
 import { canOwn, Endpoint } from "../controller/runtime/match";
-import type { NamespaceConfig } from "../controller/runtime/config";
+import { matchesService, NamespaceConfig } from "../controller/runtime/config";
 import { summarizePod } from "../controller/runtime/pod";
 import type { PodObject } from "../controller/runtime/pod-object";
+import { getStatelessWorkload } from "../controller/runtime/workload";
 import { formatLabelSelector, KubernetesApi } from "../kubernetes/api";
 import { buildLabels } from "../kubernetes/labels";
 import { ObjectCache } from "../kubernetes/object-cache";
@@ -22,7 +23,8 @@ const maxAgentsToQuery = 3;
 const concurrentRequests = 8;
 
 /**
- * Returns the pods of the workloads in which no pod has an instance that the controller would take for its own.
+ * Returns the pods that lack an instance for which the controller would open the gate. One whose replica has it is taken
+ * to be starting, unless it is ready and has a role of its own, as in a StatefulSet.
  * @throws if no agent can be queried
  */
 export async function listUnregisteredPods(
@@ -39,11 +41,17 @@ export async function listUnregisteredPods(
     if (config === undefined) return false;
 
     const summary = summarizePod(pod as PodObject, config);
-    return instancesByNode.get(summary.nodeName)?.some((instance) => canOwn(summary, instance)) ?? false;
+    const own = (instancesByNode.get(summary.nodeName) ?? []).filter((instance) => canOwn(summary, instance));
+    const tokens = summary.containers.flatMap((container) => container.tokens).filter(({ length }) => length > 0);
+    return own.length > 0 && tokens.every((patterns) => own.some(({ service }) => matchesService(patterns, service)));
   }
 
-  const workloads = groupBy(pods, getWorkloadKey);
-  return [...workloads.values()].filter((replicas) => !replicas.some(isRegistered)).flat();
+  return [...groupBy(pods, getWorkloadKey).values()].flatMap((replicas) => {
+    const unregistered = replicas.filter((pod) => !isRegistered(pod));
+    if (unregistered.length === replicas.length) return unregistered;
+
+    return unregistered.filter((pod) => isPodReady(pod) && getStatelessWorkload(pod as PodObject) === undefined);
+  });
 }
 
 async function readInstances(

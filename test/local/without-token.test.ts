@@ -1,7 +1,9 @@
 import { deepEqual, match, rejects } from "assert/strict";
+import { randomUUID } from "crypto";
 import { setTimeout as sleep } from "timers/promises";
 import { reportStatus } from "../../cli/commands/status/status";
 import { openDeployment } from "../../cli/deployment/deployment";
+import { buildAppRules, buildGrantObjects } from "../../lib/consul/acl/applications";
 import { anonymousAccessor } from "../../lib/consul/acl/objects";
 import { useCluster } from "../support/local/cluster";
 
@@ -16,6 +18,8 @@ describe("a request without a token", function () {
   const anonymousApi = () => cluster.api("agent-1", null);
   const register = () => anonymousApi().put("agent/service/register", { Name: "billing", Port: 8081 });
   const countInstances = async () => (await cluster.api("server-1").get<unknown[]>("catalog/service/billing")).length;
+  const queryStatus = async () =>
+    (await reportStatus(await openDeployment("local", { dir: cluster.dir, config: cluster.config }))).json;
 
   it("keeps the legacy cluster's permissions during a migration, including deregistration", async () => {
     const api = cluster.api("server-1");
@@ -25,9 +29,7 @@ describe("a request without a token", function () {
     await cluster.waitFor("billing is not in the catalog", async () => deepEqual(await countInstances(), 1));
 
     await cluster.applyAcl();
-    const { ok, toDo, agents } = (
-      await reportStatus(await openDeployment("local", { dir: cluster.dir, config: cluster.config }))
-    ).json;
+    const { ok, toDo, agents } = await queryStatus();
     match(toDo.join(), /^services without an ACL token: billing\. Add each to consul:apps/);
     deepEqual([ok, "abandoned" in agents && agents.abandoned], [true, []]);
 
@@ -37,6 +39,23 @@ describe("a request without a token", function () {
     await sleep(aclCacheSeconds * 1000);
     await anonymousApi().put("agent/service/deregister/billing");
     await cluster.waitFor("billing is still in the catalog", async () => deepEqual(await countInstances(), 0));
+  });
+
+  it("is no longer reported once an application lists its service, as status advises", async () => {
+    async function addApp(services: string[]): Promise<void> {
+      const rules = buildAppRules({ services, kv: { read: ["billing/"], write: [] } });
+      const grant = { name: "billing", rules, secrets: [randomUUID()] };
+      await cluster.applyAcl(buildGrantObjects({ project: "consul", stack: "test" }, [grant]));
+    }
+
+    await register();
+    await cluster.waitFor("billing is not in the catalog", async () => deepEqual(await countInstances(), 1));
+
+    await addApp([]);
+    match((await queryStatus()).toDo.join(), /: billing\. Add each to consul:apps, in an application's `services`/);
+
+    await addApp(["billing"]);
+    await cluster.waitFor("status still reports it", async () => deepEqual((await queryStatus()).toDo, []));
   });
 
   it("can discover services after the migration, but cannot register any", async () => {

@@ -1,13 +1,13 @@
 // Each test causes a finding of `status` about an application, does what its fix says, and expects the finding to be gone.
-import type { V1Container } from "@kubernetes/client-node";
-import { deepEqual, doesNotMatch, equal, match, ok, rejects } from "assert/strict";
+import type { V1Container, V1StatefulSet } from "@kubernetes/client-node";
+import { deepEqual, doesNotMatch, equal, fail, match, ok, rejects } from "assert/strict";
 import { execFileSync } from "child_process";
 import { parse } from "yaml";
 import { checkApplications } from "../../cli/commands/verify/missing-services";
 import { tokenEnvironment } from "../../components/kubernetes/app-access";
 import { buildControllerFields } from "../../components/kubernetes/app-environment";
 import { containerHooks } from "../../components/kubernetes/app-hooks";
-import { appLabel } from "../../lib/apps/injection";
+import { appLabel, roleLabel, workerRole } from "../../lib/apps/injection";
 import { listUnregisteredPods } from "../../lib/apps/unregistered-pods";
 import type { KubernetesApi } from "../../lib/kubernetes/api";
 import { isPodReady, Pod } from "../../lib/kubernetes/pod";
@@ -25,6 +25,8 @@ interface Step {
   readonly stack?: StackChanges;
   readonly workload?: Workload;
 }
+
+const spring = { name: "orders", namespace: "shop", preset: "spring" };
 
 const readToken = (app: string) => tokenEnvironment({ secretName: `${app}-consul-token`, key: "token" });
 const sleepFor = (seconds: number) => ({ lifecycle: { preStop: { sleep: { seconds } } } });
@@ -64,6 +66,12 @@ describe("a finding of status about an application", function () {
     });
   }
 
+  /** For a pod or a Job, whose spec cannot change. */
+  async function recreate(workload: Workload): Promise<void> {
+    await testbed.removeWorkloads();
+    await testbed.deploy(workload);
+  }
+
   async function verify(): Promise<string> {
     const { api, settings } = testbed;
     const context = { stack: "prod", settings, api, namespace: "consul", admin: cluster.createDirectClient() };
@@ -73,6 +81,13 @@ describe("a finding of status about an application", function () {
   async function listInstances(service: string): Promise<string[]> {
     const instances = await cluster.api("server-1").get<{ ServiceID: string }[]>(`catalog/service/${service}`);
     return instances.map(({ ServiceID }) => ServiceID);
+  }
+
+  /** Waits until a pod has registered, and removes its instance as a new agent would. */
+  async function loseInstance(): Promise<void> {
+    const id = await testbed.waitFor("no pod has registered", async () => (await listInstances("orders"))[0] ?? fail());
+    await testbed.waitFor("a pod is not ready", async () => ok((await testbed.listPods()).every(isPodReady)));
+    await cluster.api("agent-1").put(`agent/service/deregister/${id}`);
   }
 
   before(async function () {
@@ -96,7 +111,7 @@ describe("a finding of status about an application", function () {
       await testbed.expectFinding(
         /and 1 more .* is on deployments\/orders, .* Add it to spec.template.metadata.labels$/,
       );
-      await testbed.expectFinding(/no passing instance, and no workload with their token: orders\./);
+      await testbed.expectFinding(/no passing instance, and no long-running workload with their token: orders\./);
       match(await verify(), /^warn: .* is on deployments\/orders, and not on its pods\nwarn: .*token: orders$/);
 
       await testbed.deploy({ replicas: 2, ownLabels: labelled });
@@ -111,9 +126,45 @@ describe("a finding of status about an application", function () {
     );
 
     const absent =
-      /no workload with their token: orders\. If one is deployed, connect its pods .* deploy it, or remove it/;
+      /no long-running workload with their token: orders\. If one is deployed, connect its pods .* deploy it, or remove it/;
     itIsFixed("names one whose chart has dropped the label", { workload: { labels: {} } }, absent, { workload: {} });
     itIsFixed("names one that is not deployed", {}, absent, { stack: { apps: [] } });
+    itIsFixed("names one that has yet to be deployed", {}, absent, { workload: {} });
+
+    const withoutServices = { apps: [{ name: "orders", namespace: "shop" }] };
+    itIsFixed(
+      "names one that has only a Job",
+      { workload: { kind: "Job", variables: {} } },
+      /token: orders\. .* or remove its `services` if it registers nothing/,
+      { stack: withoutServices },
+    );
+
+    const worker = { name: "worker", labels: { ...labelled, [roleLabel]: workerRole }, variables: {} };
+    const onlyWorkers = /only workers have its token\. Connect the pods that register .* remove its `services`$/;
+    itIsFixed("names one whose worker alone has kept the label", { workload: worker }, onlyWorkers, { workload: {} });
+    itIsFixed("names one that has only workers", { workload: worker }, onlyWorkers, { stack: withoutServices });
+
+    it("names a label on a Job", async () => {
+      const job = { kind: "Job", variables: {}, ownLabels: labelled } as const;
+      await apply({ stack: withoutServices, workload: { ...job, labels: {} } });
+      await testbed.expectFinding(
+        /is on jobs\/orders, .* Add it to spec.template.metadata.labels, and recreate the Job$/,
+      );
+
+      await recreate(job);
+      await testbed.expectNoFinding();
+    });
+
+    it("names it to a user who may only list pods, and its cause once that user may list Deployments", async () => {
+      await apply({ stack: {}, workload: { labels: {}, ownLabels: labelled } });
+      const viewer = await testbed.grantList({ "": ["pods"] });
+      await testbed.expectFinding(absent, viewer);
+      await testbed.expectFinding(/labels of each Deployment: .*cannot list .* Grant that permission/, viewer);
+
+      await testbed.grantList({ "": ["pods"], apps: ["deployments"] });
+      await testbed.expectFinding(/is on deployments\/orders/, viewer);
+      doesNotMatch((await testbed.queryStatus(viewer)).join(), /cannot/);
+    });
 
     it("names one outside Kubernetes", async () => {
       await testbed.deployStack({ apps: [{ name: "billing", services: ["bill*"] }, { name: "reader" }] });
@@ -165,10 +216,57 @@ describe("a finding of status about an application", function () {
     );
     itIsFixed(
       "names one that lists the gate itself, and registers nothing",
-      { workload: { ...buildManifest(), variables: {} } },
+      { stack: { apps: [spring] }, workload: { ...buildManifest(), variables: {} } },
       waits("no instance has .* If it registers nothing, remove the gate and give"),
       (finding) => ({ workload: { ...buildManifest({}, {}), variables: {}, labels: addLabel(finding) } }),
     );
+
+    it("names the pod of a StatefulSet, which a corrected template does not replace", async () => {
+      const workload = { kind: "StatefulSet", sidecars: ["logs"] } as const;
+      await apply({ stack: {}, workload });
+      const finding = await testbed.expectFinding(
+        waits(".* only in the container logs.* then delete each unready pod"),
+      );
+
+      await testbed.applyWorkload({ ...workload, labels: addLabel(finding) });
+      await testbed.waitFor("the StatefulSet has not seen the change", async () => {
+        const { body } = await testbed.api("GET", "/apis/apps/v1/namespaces/shop/statefulsets/orders");
+        equal((JSON.parse(body) as V1StatefulSet).status?.observedGeneration, 2);
+      });
+      deepEqual(await testbed.queryStatus(), [finding]);
+
+      await testbed.deletePods();
+      await testbed.expectNoFinding();
+    });
+
+    it("names a bare pod", async () => {
+      const workload = { kind: "Pod", sidecars: ["logs"] } as const;
+      await apply({ stack: {}, workload });
+      const finding = await testbed.expectFinding(/only in the container logs.* recreate the pod$/);
+
+      await recreate({ ...workload, labels: addLabel(finding) });
+      await testbed.expectNoFinding();
+    });
+
+    const blockers = {
+      "has not finished \\(Error\\)": { image: brokenImages.crashing },
+      "has not started \\(ImagePullBackOff\\)": { image: brokenImages.missing, restartPolicy: "Always" },
+    };
+    for (const [state, blocker] of Object.entries(blockers)) {
+      it(`names ${"restartPolicy" in blocker ? "a native sidecar" : "an init container"} that blocks it`, async () => {
+        const working = [
+          { name: "setup", image: "example:1" },
+          { name: "logs", image: "example:1", restartPolicy: "Always" },
+        ];
+        await apply({ stack: {}, workload: { spec: { initContainers: [...working, { name: "last", ...blocker }] } } });
+        const finding = await testbed.expectFinding(waits(`the init container last ${state}`));
+        match(await testbed.runCommand(finding), RegExp(blocker.image));
+
+        await testbed.deploy({ spec: { initContainers: working } });
+        await testbed.expectNoFinding();
+      });
+    }
+
     itIsFixed(
       "names the services that its token can register",
       { workload: { variables: { SERVICE: "order" } } },
@@ -190,6 +288,17 @@ describe("a finding of status about an application", function () {
       waits("each token needs .* the one for stock has none\\. Remove that token"),
       { workload: {}, stack: {} },
     );
+
+    it("opens once the service of its second token is registered", async () => {
+      const stack = { apps: [orders, { ...orders, name: "stock", services: ["stock"] }] };
+      await apply({ stack, workload: { container: { envFrom: [{ secretRef: { name: "stock-consul-token" } }] } } });
+      await testbed.expectFinding(waits("each token needs .* or register its service$"));
+
+      const [pod] = await testbed.listPods();
+      const agent = cluster.api("agent-1");
+      await agent.put("agent/service/register", { Name: "stock", Address: pod?.status?.podIP });
+      await testbed.expectNoFinding().finally(() => agent.put("agent/service/deregister/stock"));
+    });
 
     const reader = { name: "reader", namespace: "shop" };
     itIsFixed(
@@ -283,7 +392,7 @@ describe("a finding of status about an application", function () {
 
       const [, args = ""] = /--stack prod -- consul ([^`]*)`/.exec(finding) ?? [];
       const env = { CONSUL_HTTP_ADDR: cluster.api("agent-1").address };
-      const output = execFileSync(cluster.consul, args.split(" "), { env, encoding: "utf8" });
+      const output = execFileSync("sh", ["-c", `"$0" ${args}`, cluster.consul], { env, encoding: "utf8" });
       const [check] = JSON.parse(output) as { CheckID: string }[];
 
       await cluster.api("agent-1").put(`agent/check/pass/${check?.CheckID}`);
@@ -341,15 +450,32 @@ describe("a finding of status about an application", function () {
       await testbed.expectNoFinding();
     });
 
+    it("restarts it if it should register after all", async () => {
+      await apply({ stack: { apps: [spring], hasController: false }, workload: {} });
+      await loseInstance();
+      await testbed.deployStack({ apps: [spring] });
+
+      await testbed.runCommand(await testbed.expectFinding(/is ready, but not registered, .* if it should register$/));
+      await testbed.expectNoFinding();
+    });
+
     it("is told from one that registers by the check before an update", async () => {
       await apply({ stack: { hasController: false }, workload: { replicas: 2 } });
       await testbed.deploy({ name: "reader", variables: {}, spec: { nodeName: "agent-2" } });
+      await testbed.deploy({ name: "twice", container: { envFrom: [{ secretRef: { name: "stock-consul-token" } }] } });
+      await testbed.deploy({ name: "roles", kind: "StatefulSet", replicas: 2 });
       await testbed.deploy({ name: "named", variables: { SERVICE: "orders", ADDRESS: "orders.shop" } });
-      await testbed.waitFor("an instance is missing", async () => equal((await listInstances("orders")).length, 3));
+      await testbed.waitFor("an instance is missing", async () => equal((await listInstances("orders")).length, 6));
+
+      // Only in a StatefulSet may a pod differ from its replica.
+      const replica = (await listInstances("orders")).find((id) => id.startsWith("orders-"));
+      for (const id of [replica, "roles-1"]) await cluster.api("agent-1").put(`agent/service/deregister/${id}`);
+      await testbed.waitFor("an instance remains", async () => equal((await listInstances("orders")).length, 4));
+
       const { items } = JSON.parse((await testbed.api("GET", "/api/v1/namespaces/shop/pods")).body) as { items: Pod[] };
       const followed = listFollowedNamespaces({
         agents: { platform: "", controller: { enabled: true } },
-        apps: [orders],
+        apps: [orders, { ...orders, name: "stock", services: ["stock"] }],
       });
 
       // This API server reaches no pod.
@@ -361,8 +487,8 @@ describe("a finding of status about an application", function () {
 
       const found = await listUnregisteredPods(proxy, "consul", followed, items);
       deepEqual(
-        found.map(({ metadata }) => metadata.name.split("-")[0]),
-        ["named", "reader"],
+        found.map(({ metadata }) => metadata.name.replace(/-\w{5,}/g, "")),
+        ["named", "reader", "roles-1", "twice"],
       );
       await rejects(listUnregisteredPods(testbed.api, "consul", followed, items));
     });
@@ -405,6 +531,14 @@ describe("a finding of status about an application", function () {
       { workload: buildManifest(sleepFor(20), buildControllerFields(20).pod) },
     );
 
+    const proxy = { name: "proxy", image: "example:1", restartPolicy: "Always", ports: [{ containerPort: 8080 }] };
+    itIsFixed(
+      "names the container behind a native sidecar that has the port",
+      { stack, workload: { container: sleepFor(5), spec: { initContainers: [proxy] } } },
+      brief("its container app sleeps for 5 s in preStop.* remove that"),
+      { workload: { spec: { initContainers: [proxy] } } },
+    );
+
     it("restarts a pod that is older than the setting", async () => {
       await apply({ stack: {}, workload: {} });
       await testbed.deployStack(stack);
@@ -415,7 +549,7 @@ describe("a finding of status about an application", function () {
   });
 
   describe("whose labelled pod is not connected", () => {
-    for (const original of [orders, { name: "orders", namespace: "shop", preset: "spring" }]) {
+    for (const original of [orders, spring]) {
       it(`gives a preview namespace its own service, ${"preset" in original ? "with" : "without"} a preset`, async () => {
         await apply({ stack: { apps: [original] }, workload: {} });
         await testbed.deploy({ namespace: "preview" });
@@ -445,6 +579,30 @@ describe("a finding of status about an application", function () {
       { workload: { namespace: "preview", labels: {} } },
     );
 
+    itIsFixed(
+      "connects it once a misspelled label is corrected",
+      { stack: { hasInjection: false }, workload: { labels: { [appLabel]: "order" } } },
+      /no such application\. Correct the label/,
+      { stack: {}, workload: {} },
+    );
+
+    const replacements = {
+      Pod: ["Recreate it", () => recreate({ kind: "Pod" })],
+      Job: ["Recreate jobs/orders", () => recreate({ kind: "Job" })],
+      StatefulSet: ["Delete the pods of statefulsets/orders one at a time", () => testbed.deletePods()],
+    } as const;
+    for (const kind of ["Pod", "Job", "StatefulSet"] as const) {
+      it(`connects a ${kind} that is older than the policy`, async () => {
+        const [fix, replace] = replacements[kind];
+        await apply({ stack: { hasInjection: false }, workload: { kind } });
+        await testbed.deployStack();
+        await testbed.expectFinding(new RegExp(`the policy was missing when it was created\\. ${fix}$`));
+
+        await replace();
+        await testbed.expectNoFinding();
+      });
+    }
+
     const causes = {
       "injection is off": [{ hasInjection: false }, /injection is off\. Enable it/],
       "the application is not listed": [
@@ -472,6 +630,23 @@ describe("a finding of status about an application", function () {
         .put("agent/service/register", { ID: "it's gone", Name: "orders", Address: "192.0.2.1" });
 
       await testbed.runCommand(await testbed.expectFinding(/is passing, but 192.0.2.1 belongs to no pod/));
+      await testbed.expectNoFinding();
+    });
+
+    it("deregisters an instance of no application, with the management token", async () => {
+      await apply({ stack: { apps: [{ name: "orders", namespace: "shop" }] } });
+      await cluster.api("agent-2").put("agent/service/register", { Name: "legacy", Address: "192.0.2.1" });
+
+      await testbed.runCommand(await testbed.expectFinding(/belongs to no pod\. If it is gone, run `pulumi /));
+      await testbed.expectNoFinding();
+    });
+
+    it("recreates a bare pod whose agent has lost its instance", async () => {
+      await apply({ stack: { apps: [spring] }, workload: { kind: "Pod" } });
+      await loseInstance();
+      await testbed.expectFinding(/is ready, but not registered\. If it should be, recreate it$/);
+
+      await recreate({ kind: "Pod" });
       await testbed.expectNoFinding();
     });
 

@@ -13,8 +13,8 @@ export function parseLabeledLines(label: "without-token" | "abandoned", output: 
 /** The warning, during a migration, about services whose requests Consul will deny once the migration ends. */
 export function formatMissingTokenWarning(services: readonly string[]): string {
   return (
-    `services without an ACL token: ${services.join(", ")}. Add each to consul:apps before you remove ` +
-    "consul:migration. After that, Consul denies their registrations and check updates, and their instances drop out " +
-    `of service discovery (${formatDocsPath("operations/migration.md")})`
+    `services without an ACL token: ${services.join(", ")}. Add each to consul:apps, in an application's ` +
+    "`services`, before you remove consul:migration. After that, Consul denies their registrations and check updates, " +
+    `and their instances drop out of service discovery (${formatDocsPath("operations/migration.md")})`
   );
 }

@@ -70,7 +70,7 @@ export class ScriptedKubelet {
       await this.core.patchNamespacedPodStatus({ name, namespace, body: { status } }, options);
       state.status = JSON.stringify(status);
     }
-    state.agent ??= await this.register(pod, state.ip);
+    if (!findBlocker(pod)) state.agent ??= await this.register(pod, state.ip);
   }
 
   /** Any other node, such as a virtual one, has no agent. */
@@ -108,18 +108,38 @@ export class ScriptedKubelet {
 
 const ignore = (): undefined => undefined;
 
-function buildStatus({ metadata, spec, status }: k8s.V1Pod, hostIP: string, podIP: string): object {
-  const containerStatuses = (spec?.containers ?? []).map(({ name, image }) => {
-    const stopped = { name, ready: false, restartCount: 0 };
+/** The first init container that does not run. */
+function findBlocker({ spec }: k8s.V1Pod): k8s.V1Container | undefined {
+  return spec?.initContainers?.find(({ image = "" }) => Object.values(brokenImages).includes(image));
+}
+
+function buildStatus(pod: k8s.V1Pod, hostIP: string, podIP: string): object {
+  const { metadata, spec, status } = pod;
+  const { initContainers = [], containers = [] } = spec ?? {};
+  const blocker = findBlocker(pod);
+  const all = [...initContainers, ...containers];
+  const blocked = blocker ? all.slice(all.indexOf(blocker) + 1) : [];
+
+  function describe(container: k8s.V1Container) {
+    const { name, image, restartPolicy } = container;
+    const stopped = { name, ready: false, started: false, restartCount: 0 };
+    if (blocked.includes(container)) return { ...stopped, state: { waiting: { reason: "PodInitializing" } } };
     if (image === brokenImages.missing) return { ...stopped, state: { waiting: { reason: "ImagePullBackOff" } } };
     if (image === brokenImages.crashing) return { ...stopped, state: { terminated: { exitCode: 1, reason: "Error" } } };
-    return { ...stopped, ready: true, state: { running: { startedAt: metadata?.creationTimestamp } } };
-  });
+    if (initContainers.includes(container) && restartPolicy !== "Always") {
+      return { ...stopped, ready: true, state: { terminated: { exitCode: 0, reason: "Completed" } } };
+    }
+    return { ...stopped, ready: true, started: true, state: { running: { startedAt: metadata?.creationTimestamp } } };
+  }
+
+  const containerStatuses = containers.map(describe);
+  const initContainerStatuses = initContainers.map(describe);
 
   const gates = (spec?.readinessGates ?? []).map(({ conditionType }) =>
     findCondition(status?.conditions, conditionType),
   );
   const isReady = containerStatuses.every(({ ready }) => ready) && gates.every((gate) => gate?.status === "True");
   const conditions = [{ type: "Ready", status: isReady ? "True" : "False" }];
-  return { phase: "Running", hostIP, podIP, podIPs: [{ ip: podIP }], containerStatuses, conditions };
+  const phase = blocker ? "Pending" : "Running";
+  return { phase, hostIP, podIP, podIPs: [{ ip: podIP }], initContainerStatuses, containerStatuses, conditions };
 }

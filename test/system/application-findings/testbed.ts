@@ -33,8 +33,9 @@ export interface StackChanges {
   readonly hasInjection?: boolean;
 }
 
-/** A Deployment. By default, it is `shop/orders`, with one pod that has the label and registers. */
+/** By default, the Deployment `shop/orders`, with one pod that has the label and registers. */
 export interface Workload {
+  readonly kind?: "Deployment" | "StatefulSet" | "Job" | "Pod";
   readonly name?: string;
   readonly namespace?: string;
   readonly replicas?: number;
@@ -132,19 +133,57 @@ export class Testbed {
 
   /** Applies it, and waits until its newest pods run. */
   async deploy(workload: Workload = {}): Promise<void> {
-    const manifest = buildDeployment(workload);
-    const { namespace = "", name } = manifest.metadata;
     const before = new Set((await this.listPods()).map(({ metadata }) => metadata?.uid));
-    this.workloads.set(`${namespace}/${name}`, manifest);
-    await this.kube.apply([manifest]);
+    await this.applyWorkload(workload);
 
-    await this.waitFor("the Deployment has no new pod", async () =>
+    await this.waitFor("the workload has no new pod", async () =>
       ok((await this.listPods()).some(({ metadata, status }) => !before.has(metadata?.uid) && status?.podIP)),
     );
   }
 
+  async applyWorkload(workload: Workload): Promise<void> {
+    const manifest = buildWorkload(workload);
+    const { namespace = "", name } = manifest.metadata;
+    this.workloads.set(`${namespace}/${name}`, manifest);
+    await this.kube.apply([manifest]);
+  }
+
+  /** Deletes each pod, and waits until its workload has replaced it. */
+  async deletePods(): Promise<void> {
+    for (const { metadata: { name = "", namespace = "", uid } = {} } of await this.listPods()) {
+      await this.core.deleteNamespacedPod({ name, namespace });
+      await this.waitFor("the pod is not replaced", async () => {
+        const pod = await this.core.readNamespacedPod({ name, namespace });
+        ok(pod.metadata?.uid !== uid && isPodReady(pod));
+      });
+    }
+  }
+
+  /** @returns the kubeconfig of a user who may do only this, in all namespaces */
+  async grantList(resources: Record<string, string[]>): Promise<string> {
+    const apiVersion = "rbac.authorization.k8s.io/v1";
+    const metadata = { name: "viewer" };
+    const rules = Object.entries(resources).map(([group, resources]) => ({
+      apiGroups: [group],
+      resources,
+      verbs: ["list"],
+    }));
+    const subjects = [{ kind: "ServiceAccount", name: "default", namespace: "consul" }];
+    await this.kube.apply([
+      { apiVersion, kind: "ClusterRole", metadata, rules },
+      { apiVersion, kind: "ClusterRoleBinding", metadata, roleRef: { kind: "ClusterRole", ...metadata }, subjects },
+    ]);
+
+    const { body } = await this.api("POST", "/api/v1/namespaces/consul/serviceaccounts/default/token", { spec: {} });
+    const { token } = (JSON.parse(body) as { status: { token: string } }).status;
+    const users = this.kube.kubeconfig.users.map(({ name }) => ({ name, user: { token } }));
+    return JSON.stringify({ ...(JSON.parse(this.kube.kubeconfig.exportConfig()) as object), users });
+  }
+
   async removeWorkloads(): Promise<void> {
-    for (const manifest of this.workloads.values()) await this.kube.objects.delete(manifest);
+    for (const manifest of this.workloads.values()) {
+      await this.kube.objects.delete(manifest, undefined, undefined, undefined, undefined, "Background");
+    }
     this.workloads.clear();
     await this.waitFor("pods remain", async () => equal((await this.listPods()).length, 0));
   }
@@ -155,16 +194,16 @@ export class Testbed {
   }
 
   /** What `status` lists about the applications. */
-  queryStatus(): Promise<string[]> {
-    const kubernetes = () => Promise.resolve({ kubeconfig: this.kube.kubeconfigFile, namespace: "consul" });
+  queryStatus(kubeconfig = this.kube.kubeconfigFile): Promise<string[]> {
+    const kubernetes = () => Promise.resolve({ kubeconfig, namespace: "consul" });
     const consul = this.cluster.createDirectClient();
     const deployment = { name: "prod", project: "test", settings: this.settings, kubernetes, consul } as Deployment;
     return queryRegistrations(deployment, deployment);
   }
 
-  expectFinding(pattern: RegExp): Promise<string> {
+  expectFinding(pattern: RegExp, kubeconfig?: string): Promise<string> {
     return this.waitFor("status lacks the finding", async () => {
-      const findings = await this.queryStatus();
+      const findings = await this.queryStatus(kubeconfig);
       return findings.find((finding) => pattern.test(finding)) ?? fail(`${pattern} is not in:\n${findings.join("\n")}`);
     });
   }
@@ -175,12 +214,13 @@ export class Testbed {
     await this.waitFor("status has a finding", async () => deepEqual(await this.queryStatus(), []));
   }
 
-  /** Runs the finding's kubectl command. No kubelet serves `exec`, so the agent's command runs on this host. */
+  /** Runs the finding's first command. No kubelet serves `exec`, so the agent's command runs on this host. */
   async runCommand(finding: string): Promise<string> {
-    const [, command = "false"] = /`(kubectl [^`]*)`/.exec(finding) ?? [];
+    const [, command = "false"] = /`((?:kubectl|pulumi) [^`]*)`/.exec(finding) ?? [];
     const directory = join(this.cluster.tempDir, "bin");
     const shims = {
       consul: `exec '${this.cluster.consul}' "$@"`,
+      pulumi: `[ "$*" = "stack output managementToken --show-secrets --stack prod" ] && cat '${this.cluster.tokenFile}'`,
       kubectl: `[ "$3" = exec ] || exec '${this.kubectl}' "$@"
         case $5 in ${agentNames.map((name) => `${name}) address=${this.cluster.api(name).address};;`).join(" ")} esac
         shift 8; CONSUL_HTTP_ADDR=$address exec "$@"`,
@@ -251,7 +291,7 @@ export class Testbed {
   }
 }
 
-function buildDeployment(workload: Workload): Manifest {
+function buildWorkload(workload: Workload): Manifest {
   const { name = orders.name, namespace = orders.namespace, replicas = 1, labels = labelled, annotations } = workload;
   const { ownLabels, variables = { SERVICE: orders.name }, container = {}, sidecars = [], spec } = workload;
 
@@ -264,9 +304,16 @@ function buildDeployment(workload: Workload): Manifest {
   };
 
   const metadata = { name, namespace, labels: ownLabels };
+  const { kind = "Deployment" } = workload;
+  if (kind === "Pod")
+    return { apiVersion: "v1", kind, metadata: { ...metadata, ...template.metadata }, spec: template.spec };
+  if (kind === "Job") {
+    const once = { ...template, spec: { ...template.spec, restartPolicy: "Never" } };
+    return { apiVersion: "batch/v1", kind, metadata, spec: { template: once } };
+  }
   return {
     apiVersion: "apps/v1",
-    kind: "Deployment",
+    kind,
     metadata,
     spec: { replicas, selector: { matchLabels }, template },
   };

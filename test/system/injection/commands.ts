@@ -20,12 +20,8 @@ const labels = { [appLabel]: app.name };
 const template = { metadata: { labels }, spec: { containers: [{ name: "app", image: "example:1" }] } };
 
 /** Those of a stack that has only agents. */
-function buildSettings(apps = [app, strictApp]) {
-  const agents = {
-    platform: "kubernetes",
-    controller: { enabled: true },
-    injection: { enabled: true, apiVersion: "v1beta1" },
-  };
+function buildSettings(apps = [app, strictApp], injection: object = { enabled: true, apiVersion: "v1beta1" }) {
+  const agents = { platform: "kubernetes", controller: { enabled: true }, injection };
   return parseSettings({
     environment: "dev",
     serversStack: "organization/consul/servers",
@@ -57,9 +53,9 @@ export function describeCommands(getKube: () => Kube): void {
     const expectVerify = (expected: RegExp) =>
       kube.waitFor("the change is in effect", async () => match(await verify(), expected));
 
-    const getStatus = (kubeconfig = kube.kubeconfigFile) =>
+    const getStatus = (kubeconfig = kube.kubeconfigFile, settings = buildSettings()) =>
       queryPolicies({
-        settings: buildSettings(),
+        settings,
         kubernetes: () => Promise.resolve({ kubeconfig, namespace: "consul" }),
       });
 
@@ -96,6 +92,17 @@ export function describeCommands(getKube: () => Kube): void {
 
       deepEqual(await listPods(), []);
       deepEqual(await getStatus(), { problems: [], toDo: [] });
+    });
+
+    it("fails status with a version of the API that the cluster lacks, until the one that it names is set", async () => {
+      const withVersion = (apiVersion?: string) =>
+        getStatus(undefined, buildSettings(undefined, { enabled: true, apiVersion }));
+
+      const { problems } = await withVersion("v1");
+      const [, advised] = /Set consul:agents.injection.apiVersion to (\w+)$/.exec(problems.join()) ?? [];
+
+      equal(problems.length, 1);
+      deepEqual(await withVersion(advised), { problems: [], toDo: [] });
     });
 
     it("fails verify if the policy is older than the settings", async () => {

@@ -675,7 +675,7 @@ describe("evaluating the status of a deployment", () => {
     ).status;
 
     equal(status.ok, true);
-    match(status.toDo.join(), /^services without an ACL token: billing, a "b"\. Add each to consul:apps before /);
+    match(status.toDo.join(), /^services without an ACL token: billing, a "b"\. Add each to consul:apps, in /);
     match(formatStatus(status), /\nTo do\n- services without an ACL token: billing, a "b"\. /);
     ok(!formatStatus(status).includes("no application token can deregister"));
     deepEqual(evaluateHealth(stack, buildResults({ agents }), now).status.toDo, []);

@@ -118,7 +118,7 @@ describe("a pod that lists the readiness gate", () => {
     const annotations = { [injectedGateAnnotation]: "true" };
     const conditions = [{ type: readinessGate, status: "True" }];
 
-    match(find([buildPod(spec, {}, { annotations })], false).join(), /never becomes ready\. Recreate/);
+    match(find([buildPod(spec, {}, { annotations })], false).join(), /never becomes ready\. Delete the pods of /);
     deepEqual(find([buildPod(spec, { conditions }, { annotations })], false), []);
   });
 

@@ -27,7 +27,7 @@ async function query(kind: Owner["kind"], workload: object = {}, container: obje
   };
 
   const faults = await queryMisplacedLabels(api, { injected, pods: [pod] });
-  return { paths, messages: faults.map(({ message }) => message) };
+  return { paths, messages: faults.map(({ message }) => message), fixes: faults.map(({ fix }) => fix) };
 }
 
 describe("a label on a workload", () => {
@@ -53,6 +53,49 @@ describe("a label on a workload", () => {
   it("is reported as unchecked without the permission", async () => {
     const { messages } = await query("Deployment", new ApiError(403, "deployments.apps is forbidden"));
 
-    deepEqual(messages, ["cannot check the labels of every workload: deployments.apps is forbidden"]);
+    deepEqual(messages, ["cannot check the labels of each Deployment: deployments.apps is forbidden"]);
+  });
+
+  it("is reported as unchecked if its kind cannot be listed", async () => {
+    const { messages } = await query("Rollout", new ApiError(500, "conversion webhook failed"));
+
+    deepEqual(messages, ["cannot check the labels of each Rollout: conversion webhook failed"]);
+  });
+
+  it("belongs in the Deployment from which a Rollout takes its template", async () => {
+    const { fixes } = await query("Rollout", { spec: { workloadRef: { kind: "Deployment", name: "base" } } });
+
+    deepEqual(fixes, ["Add it to spec.template.metadata.labels of the Deployment base"]);
+  });
+});
+
+describe("a label on a CronJob or its Job", () => {
+  const job = { apiVersion: "batch/v1", kind: "Job", name: "report-29000000", controller: true };
+  const pod = { metadata: { name: "report", namespace: "shop", ownerReferences: [job] }, spec: { containers: [] } };
+  const labelled = {
+    jobs: { metadata: { name: job.name, labels } },
+    cronjobs: { metadata: { name: "report", labels } },
+  };
+
+  async function listFixes(objects: Record<string, object>): Promise<string[]> {
+    const api: KubernetesApi = (_method, path) => {
+      const items = Object.entries(objects).flatMap(([plural, object]) =>
+        path.includes(`/${plural}?`) ? [object] : [],
+      );
+      return Promise.resolve({ body: JSON.stringify({ metadata: {}, items }), time: 0 });
+    };
+    return (await queryMisplacedLabels(api, { injected, pods: [pod as unknown as V1Pod] })).map(({ fix }) => fix);
+  }
+
+  it("is named once, with the CronJob's template", async () => {
+    for (const objects of [{ jobs: labelled.jobs }, { cronjobs: labelled.cronjobs }, labelled]) {
+      deepEqual(await listFixes(objects), ["Add it to the CronJob's spec.jobTemplate.spec.template.metadata.labels"]);
+    }
+  });
+
+  it("is not named once that template has it", async () => {
+    const spec = { jobTemplate: { spec: { template: { metadata: { labels } } } } };
+
+    deepEqual(await listFixes({ cronjobs: { ...labelled.cronjobs, spec } }), []);
   });
 });
