@@ -1,5 +1,6 @@
-// Every row of the table in docs/operations/change-and-upgrade.md, with the real engine, booted servers and the
-// protection of prod. The agents' row needs Kubernetes nodes, and is in e2e/day-two. Each test can run by itself.
+// The rows of the table in docs/operations/change-and-upgrade.md, with the real engine, booted servers and the
+// protection of prod. Each test can run by itself. Agents and monitoring need Kubernetes nodes (e2e/day-two), and a
+// migration needs legacy servers (local/migration).
 import { deepEqual, equal, match, notEqual } from "assert/strict";
 import { readFileSync, writeFileSync } from "fs";
 import { serverPlacements } from "../support/e2e/cluster";
@@ -8,7 +9,7 @@ import { requirePulumi } from "../support/engine/project";
 import { updateRegion } from "../support/engine/region";
 import { useCleanups } from "../support/runner/cleanup";
 import { resolveTestedConsul, testedVersion } from "../support/runner/consul-binary";
-import { deployEcsStack, EcsStack } from "../support/system/ecs-stack";
+import { createEcsStack, EcsStack } from "../support/system/ecs-stack";
 import { requireMachines } from "../support/system/machines-available";
 import { withManagementToken } from "../support/system/prod-servers";
 import {
@@ -103,7 +104,10 @@ describe("every kind of change, on instances in prod", function () {
     await requirePulumi(this);
     await requireMachines(this);
 
-    stack = await deployEcsStack(defer);
+    stack = await createEcsStack(defer);
+    // In prod, a revert must not remove the whole list.
+    editSettings(stack, { apps: [] });
+    await up();
     await stack.getMachine("consul-1").run(`${withManagementToken} consul kv put walk/key value`);
   });
 
