@@ -186,7 +186,7 @@ apply() {
   elif [ -n "$changed" ]; then
     restart_and_verify
     ! is_takeover || verify_services
-    result="restarted with$changed"
+    result="restarted and joined, after changes to$changed"
   else
     result=unchanged
   fi

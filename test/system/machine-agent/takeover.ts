@@ -172,7 +172,7 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
       const killAtRestart = 'systemctl() { [ "$1" != restart ] || kill -KILL $$; command systemctl "$@"; }\n';
       await vm.run("! sh -s", { input: killAtRestart + renderAgentUserData(update) });
 
-      match(await applyUserData(vm, update), /restarted with \/etc\/consul\.d\/consul\.json/);
+      match(await applyUserData(vm, update), /joined, after changes to \/etc\/consul\.d\/consul\.json/);
 
       notEqual(await vm.run(readPid), pid);
     });
