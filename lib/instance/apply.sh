@@ -60,6 +60,7 @@ ExecStart=/bin/sh -c 'if $is_outdated; then sh $state/applied; else rm -r $state
 WantedBy=multi-user.target
 END
   systemctl enable --quiet consul-user-data.service
+  sync -f "$state" || :
 }
 
 # The line that holds the digest is not part of it. The ECS rollout matches on "upload is incomplete" to retry.

@@ -45,6 +45,9 @@ echo "$config $start" >"$lib/wanted"
 chmod 0644 "$lib/wanted"
 # shellcheck disable=SC2086 # Each unit is one argument.
 systemctl enable --quiet $units
+# A power failure would leave new files empty. At a first boot, those include cloud-init's own, and cloud-init would
+# then never run the user data again.
+sync -f "$lib" || :
 
 if [ -z "${CONSUL_APPLY:-}" ]; then
   [ "$(stat -fc %T /sys/fs/cgroup)" = cgroup2fs ] ||

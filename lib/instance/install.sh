@@ -23,6 +23,7 @@ install_binary() {
   mkdir -p "$versions/$version"
   chmod 0755 "$versions" "$versions/$version"
   install -m 0755 "$1" "$target.new"
+  sync "$target.new"
   mv -f "$target.new" "$target"
 }
 
