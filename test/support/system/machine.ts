@@ -687,8 +687,10 @@ async function createMachine(
 
       const late = [...(lateDisks?.values() ?? [])];
       lateDisks = undefined;
-      // This fails if the machine stops at that moment. It then has the disks at its next boot.
-      if (late.length > 0) lateAttachment = attachLate(late).catch((error) => void (output += `${String(error)}\n`));
+      if (late.length > 0) {
+        // This fails if the machine stops at that moment. It then has the disks at its next boot.
+        lateAttachment = attachLate(late).catch((error: unknown) => void (output += `${String(error)}\n`));
+      }
 
       if (wait) await machine.waitForCloudInit();
     },
