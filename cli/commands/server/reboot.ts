@@ -90,19 +90,18 @@ function createRebootStep(reboot: Reboot, server: string): Step {
       "stop Consul and reboot the instance",
       "wait until it has a new boot ID, and all servers are healthy voters",
     ],
-    run: async (signal, lock) => {
-      await waitUntilSafeToRestart(deployment, server, signal);
-
-      // ECS reboots later. If this run is killed before that, the gate of the next operation must see the server as down.
-      await stopServer(deployment, server, lock);
-      await abandonOnFailure(reboot, server, signal, async () => {
+    run: (signal, lock) =>
+      abandonOnFailure(reboot, server, signal, async () => {
+        // Before the stop, which an election may follow.
         reboot.bootIds.set(server, await readBootId(deployment, server));
         await save(reboot);
+        await waitUntilSafeToRestart(deployment, server, signal);
 
+        // ECS reboots later. If this run is killed first, the gate of the next operation must see the server as down.
+        await stopServer(deployment, server, lock);
         await reboot.request(server);
         await waitUntilRebooted(reboot, server, signal);
-      });
-    },
+      }),
   };
 }
 
