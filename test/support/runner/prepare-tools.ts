@@ -23,6 +23,7 @@ const environments: Readonly<Record<string, () => Promise<string | undefined>>> 
   machines: async () => (await import("../system/machines-available")).checkMachineSupport(),
   kubernetes: async () => (await import("../system/kube")).findKubeSkipReason(),
   nodes: async () => (await import("../e2e/prerequisites")).findClusterSkipReason(),
+  qemu: async () => (await import("../system/virtual-machine")).findVirtualMachineSkipReason(),
   busybox: installBusyBox,
   chromium: installChromium,
   dig: installDig,

@@ -96,7 +96,7 @@ export interface MachineOptions {
   readonly release?: DebianRelease;
 }
 
-interface Shell {
+export interface Shell {
   /**
    * Runs a bash command as root, with `input` on stdin (default: empty). After `timeout` seconds (default 60) the
    * command is killed and the exit code is 124.
@@ -510,7 +510,7 @@ async function createDisk(sandbox: SandboxContext, { serial, size, content }: Di
   };
 }
 
-function createShell(name: string, exec: Shell["exec"]): Shell {
+export function createShell(name: string, exec: Shell["exec"]): Shell {
   const shell: Shell = {
     exec,
     async run(command, options) {

@@ -113,6 +113,11 @@ export function getRootfs(release: DebianRelease = "trixie", progress: Progress 
   return buildRootfs("systemd and cloud-init", release, machineArgs, progress);
 }
 
+/** The same with /vmlinuz, /initrd.img and QEMU's guest agent. */
+export function getRootfsWithKernel(): Promise<string> {
+  return buildRootfs("a kernel", "trixie", [...machineArgs, "--include=linux-image-cloud-amd64,qemu-guest-agent,zstd"]);
+}
+
 /**
  * Builds a root file system with mmdebstrap, and caches it under a hash of the build inputs.
  * @param contents describes the file system in the progress message
