@@ -117,8 +117,8 @@ function findStoppedContainer({ object, pod }: Evidence, state: "new" | "exited"
   const name = pod.containers.find((container) => container.state === state)?.name;
   if (name === undefined) return undefined;
 
-  const { containerStatuses = [], initContainerStatuses = [] } = object.status ?? {};
-  const status = [...containerStatuses, ...initContainerStatuses].find((candidate) => candidate.name === name);
+  const statuses = [...(object.status?.containerStatuses ?? []), ...(object.status?.initContainerStatuses ?? [])];
+  const status = statuses.find((candidate) => candidate.name === name);
   const event = state === "new" ? "has not started" : "has exited";
   return {
     message: `the container ${name} ${event}${formatReason(status)}`,
@@ -127,7 +127,7 @@ function findStoppedContainer({ object, pod }: Evidence, state: "new" | "exited"
 }
 
 function formatReason(status: V1ContainerStatus | undefined): string {
-  const reason = (status?.state?.waiting ?? status?.state?.terminated)?.reason;
+  const reason = status?.state?.waiting?.reason ?? status?.state?.terminated?.reason;
   return reason === undefined ? "" : ` (${reason})`;
 }
 

@@ -86,10 +86,10 @@ function describeHook(container: V1Container): string {
 
 /** Undefined if it has no hook, or if that may do anything, as a script or a request may. */
 function readSleepSeconds({ lifecycle }: V1Container): number | undefined {
-  const { sleep, exec } = lifecycle?.preStop ?? {};
-  if (sleep) return sleep.seconds;
+  const hook = lifecycle?.preStop;
+  if (hook?.sleep) return hook.sleep.seconds;
 
-  const sleeps = [...(exec?.command ?? []).join(" ").matchAll(/\bsleep\s+["']?([\d.]+)([mh]?)/g)];
+  const sleeps = [...(hook?.exec?.command ?? []).join(" ").matchAll(/\bsleep\s+["']?([\d.]+)([mh]?)/g)];
   if (sleeps.length === 0) return undefined;
   return sleeps.reduce((sum, [, value, unit = ""]) => sum + Number(value) * (secondsPerUnit[unit] ?? 1), 0);
 }

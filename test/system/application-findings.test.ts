@@ -1,5 +1,5 @@
 // Each test causes a finding of `status` about an application, does what its fix says, and expects the finding to be gone.
-import type { V1Container, V1StatefulSet } from "@kubernetes/client-node";
+import type { V1StatefulSet } from "@kubernetes/client-node";
 import { deepEqual, doesNotMatch, equal, fail, match, ok, rejects } from "assert/strict";
 import { execFileSync } from "child_process";
 import { parse } from "yaml";
@@ -39,7 +39,7 @@ function addLabel(finding: string): Record<string, string> {
 }
 
 /** Connected without the label. */
-function buildManifest(container: Partial<V1Container> = {}, spec: object = buildControllerFields(10).pod): Workload {
+function buildManifest(container: object = {}, spec: object = buildControllerFields(10).pod): Workload {
   return { labels: {}, container: { env: readToken("orders"), ...sleepFor(10), ...container }, spec };
 }
 

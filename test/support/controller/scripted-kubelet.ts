@@ -53,7 +53,9 @@ export class ScriptedKubelet {
   }
 
   private async sync(pod: k8s.V1Pod): Promise<void> {
-    const { name = "", namespace = "", uid = "", deletionTimestamp } = pod.metadata ?? {};
+    if (pod.metadata === undefined) return;
+
+    const { name = "", namespace = "", uid = "", deletionTimestamp } = pod.metadata;
     const hostIP = this.getNodeAddress(pod.spec?.nodeName ?? "");
     const state = this.pods.get(uid) ?? { ip: pod.spec?.hostNetwork ? hostIP : `${this.prefix}.${this.pods.size + 1}` };
     this.pods.set(uid, state);

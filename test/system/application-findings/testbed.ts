@@ -44,9 +44,9 @@ export interface Workload {
   readonly annotations?: Record<string, string>;
   /** See ScriptedKubelet. */
   readonly variables?: Record<string, string>;
-  readonly container?: Partial<k8s.V1Container>;
+  readonly container?: object;
   readonly sidecars?: readonly string[];
-  readonly spec?: Partial<k8s.V1PodSpec>;
+  readonly spec?: object;
 }
 
 export const orders = { name: "orders", namespace: "shop", services: ["orders"] };
@@ -295,7 +295,8 @@ function buildWorkload(workload: Workload): Manifest {
   const { name = orders.name, namespace = orders.namespace, replicas = 1, labels = labelled, annotations } = workload;
   const { ownLabels, variables = { SERVICE: orders.name }, container = {}, sidecars = [], spec } = workload;
 
-  const env = [...Object.entries(variables).map(([name, value]) => ({ name, value })), ...(container.env ?? [])];
+  const { env: ownEnv = [] } = container as { env?: object[] };
+  const env = [...Object.entries(variables).map(([name, value]) => ({ name, value })), ...ownEnv];
   const containers = [...sidecars.map((name) => ({ name, image })), { name: "app", image, ...container, env }];
   const matchLabels = { [scriptedLabel]: name };
   const template = {
@@ -305,8 +306,9 @@ function buildWorkload(workload: Workload): Manifest {
 
   const metadata = { name, namespace, labels: ownLabels };
   const { kind = "Deployment" } = workload;
-  if (kind === "Pod")
+  if (kind === "Pod") {
     return { apiVersion: "v1", kind, metadata: { ...metadata, ...template.metadata }, spec: template.spec };
+  }
   if (kind === "Job") {
     const once = { ...template, spec: { ...template.spec, restartPolicy: "Never" } };
     return { apiVersion: "batch/v1", kind, metadata, spec: { template: once } };

@@ -15,7 +15,7 @@ async function query(kind: Owner["kind"], workload: object = {}, container: obje
     namespace: "shop",
     ...buildOwnerMetadata({ kind, name: "orders", revision: 1 }),
   };
-  const pod = { metadata, spec: { containers: [container] } } as V1Pod;
+  const pod = { metadata, spec: { containers: [container] } } as unknown as V1Pod;
 
   const paths: string[] = [];
   const api: KubernetesApi = (_method, path) => {
@@ -77,10 +77,10 @@ describe("a label on a CronJob or its Job", () => {
     cronjobs: { metadata: { name: "report", labels } },
   };
 
-  async function listFixes(objects: Record<string, object>): Promise<string[]> {
+  async function listFixes(objects: Record<string, object | undefined>): Promise<string[]> {
     const api: KubernetesApi = (_method, path) => {
       const items = Object.entries(objects).flatMap(([plural, object]) =>
-        path.includes(`/${plural}?`) ? [object] : [],
+        object && path.includes(`/${plural}?`) ? [object] : [],
       );
       return Promise.resolve({ body: JSON.stringify({ metadata: {}, items }), time: 0 });
     };
