@@ -11,6 +11,7 @@ import { join } from "path";
 import { createInterface } from "readline";
 import { promisify } from "util";
 import { Pending, poll } from "../../../lib/util/poll";
+import { eventually } from "../harness/health";
 import { Defer } from "../runner/cleanup";
 import { createShell, ExecOptions, ExecResult, MachineOptions, Network, Shell } from "./machine";
 import { getRootfsWithKernel, installMissingTools } from "./rootfs";
@@ -175,7 +176,8 @@ export async function createVirtualMachine(
 
   async function attachDisk(driver: DiskDriver): Promise<void> {
     const format = ["-f", "luks", ...diskKey, "-o", "key-secret=key,iter-time=10"];
-    await run("qemu-img", ["create", "-q", ...format, file.filename, "2G"]);
+    // This fails if the calibration of its key derivation is shorter than a clock tick.
+    await eventually("cannot create the disk", () => run("qemu-img", ["create", "-q", ...format, file.filename, "2G"]));
 
     const handshake = { execute: "qmp_capabilities" };
     await request(path("monitor"), handshake, { execute: "blockdev-add", arguments: dataDisk });
