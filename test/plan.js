@@ -84,6 +84,7 @@ const table = {
   "system/machine-rollback": { tier: "release", needs: ["machines"] },
   "system/machine-snapshots": { tier: "release", needs: ["machines"] },
   "system/machine-programs": { tier: "release", needs: ["machines"] },
+  "system/machine-system-disk": { tier: "release", needs: ["machines"] },
   "system/machine-stuck-disk": { tier: "release", needs: ["machines"] },
   "system/expired-ca": { tier: "release", needs: ["machines", "pulumi"] },
   "system/package": { tier: "release", needs: ["node-24", "pulumi"] },
