@@ -97,7 +97,8 @@ export class EcsRollout {
     void onlyInUpdate(() => update.certificates.getStatuses());
 
     // The order is recorded as dependencies, which are part of a plan.
-    const urgent = isUpdating() || usesPlan(getRun().cli) ? listUrgentServers(update) : [];
+    const hasPlan = usesPlan(getRun().cli);
+    const urgent = isUpdating() || hasPlan ? listUrgentServers(update, !hasPlan) : [];
     return pulumi.output(urgent).apply((names) => sortServers(update, names));
   }
 

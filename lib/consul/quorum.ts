@@ -174,6 +174,10 @@ const unitStateDiagnoses: Readonly<Record<string, Omit<Blocker, "server">>> = {
     message: "was stopped because it did not store the Raft log",
     hint: `check Consul's log for errors from Raft; Consul restarts within 5 minutes (${formatDocsPath("runbooks/disk-full.md")})`,
   },
+  recovering: {
+    message: "is stopped for a recovery",
+    hint: `run \`recover\` again to finish it (${formatDocsPath("runbooks/quorum-lost.md")})`,
+  },
   left: {
     message: "has left the cluster",
     hint: `remove it from consul:servers.nodes, or rejoin as root: \`rm ${leftMarker} && systemctl start consul\``,
@@ -274,7 +278,8 @@ function needsManualStart(server: Server): boolean {
   return host?.status === "Stopped" || host?.status === "Ended";
 }
 
-function cannotStart({ view }: Server): boolean {
+/** Whether Consul stays down until its configuration or its disk changes. */
+export function cannotStart({ view }: Server): boolean {
   const { unit } = getSamples(view).at(-1) ?? {};
   return unit === "unmounted" || unit === "crash-loop";
 }
@@ -329,9 +334,12 @@ function checkResponsive({ name, view }: Server, sampleCount: number): Blocker |
   }
 
   const completeSamples = view.samples.filter((sample) => !Object.values(sample).includes(null));
-  if (completeSamples.length >= sampleCount) return undefined;
+  return completeSamples.length >= sampleCount ? undefined : describeUnresponsive({ name, view });
+}
 
-  const { unit = "", error } = view.samples.at(-1) ?? {};
+/** For a server whose host responds, and whose Consul does not. */
+export function describeUnresponsive({ name, view }: Server): Blocker {
+  const { unit = "", error } = getSamples(view).at(-1) ?? {};
   const diagnosis = unitStateDiagnoses[unit] ?? { message: "is running, but Consul is not responding" };
   return { server: name, ...diagnosis, message: error ? `${diagnosis.message} (${error})` : diagnosis.message };
 }

@@ -40,6 +40,7 @@ get_unit_state() {
   # Why watchdog.sh has stopped Consul, on an instance or in a pod. Consul's user can write this file.
   cause=$(head -c 32 /run/consul-watchdog/stopped 2>/dev/null) || cause=
   case $cause in disk-full | disk-read-only | disk-error | disk-hung | stuck) echo "$cause" && return ;; esac
+  if [ "$state" = dead ] && [ -e /opt/consul/data/recover.pending ]; then state=recovering; fi
   if [ -e /opt/consul/left-cluster ]; then state=left; fi
   printf '%s' "$state"
 }

@@ -231,7 +231,7 @@ export class QuorumGate {
   }
 }
 
-function toFailedCheck(error: Error): CheckResult {
+export function toFailedCheck(error: Error): CheckResult {
   return { reasons: [error.message], final: error instanceof NonRetryableError };
 }
 

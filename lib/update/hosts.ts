@@ -1,5 +1,5 @@
 import { Command, parseView, probeQuorum } from "../consul/commands";
-import { isConsulDown, ProbeResult } from "../consul/quorum";
+import { getSamples, isConsulDown, ProbeResult } from "../consul/quorum";
 import { parseStoredUserData, StoredUserData } from "../instance/user-data";
 import { Host, runOnAnyHost, runOnHost } from "../transport/transport";
 import type { EcsUpdate, ServersUpdate } from "./update";
@@ -22,12 +22,23 @@ export async function probeHost({ transport }: ServersUpdate, host: Host): Promi
   return "output" in result ? parseView(result.output) : result;
 }
 
-/** Whether the server is known not to be running, so that stopping it cannot cost quorum. */
-export async function isServerDown(update: ServersUpdate, server: string): Promise<boolean> {
+/**
+ * Whether the server is known not to be running, so that stopping it cannot cost quorum, and may start again. Those that
+ * a recovery has stopped or given up may not: with their old Raft data, they could elect a second leader.
+ */
+export async function isServerDown(update: EcsUpdate, server: string): Promise<boolean> {
   const host = (await update.transport.list()).find(({ name }) => name === server);
-  if (host?.status !== "Running") return host?.status === "Stopped";
+  if (host?.status === "Stopped") return (await isStoppedByUpdate(update, host)) || isRaftPeer(update, server);
+  if (host?.status !== "Running") return false;
 
-  return isConsulDown(await probeHost(update, host));
+  const view = await probeHost(update, host);
+  return isConsulDown(view) && getSamples(view).at(-1)?.unit !== "recovering";
+}
+
+/** False without a leader. */
+async function isRaftPeer(update: ServersUpdate, server: string): Promise<boolean> {
+  const views = await Promise.all((await listUsableHosts(update)).map((host) => probeHost(update, host)));
+  return views.flatMap(getSamples).some(({ raft }) => raft?.Servers.some(({ Node }) => Node === server));
 }
 
 export async function readStoredUserData({ cloud }: EcsUpdate, { id }: Host): Promise<StoredUserData | undefined> {

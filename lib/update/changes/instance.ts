@@ -66,7 +66,10 @@ export async function configureInstance(
   const action = mode === "reload" ? "reload" : "restart";
   update.log.progress(`${server}: ${action}ing Consul, the instance keeps running`);
   const output = await upload(update, instance, userData, action);
-  if (output === undefined) return repairByBooting(update, instance, userData);
+  if (output === undefined) {
+    if (mode === "reload") await waitUntilSafeToStop();
+    return repairByBooting(update, instance, userData);
+  }
 
   const applied = parseApplyResult(output);
   if (applied === "restart needed") {

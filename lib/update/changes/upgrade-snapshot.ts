@@ -1,7 +1,7 @@
 import { checkQuorum } from "../../consul/quorum";
 import { readCluster } from "../../snapshots/cluster";
 import { saveOnServer } from "../../snapshots/files";
-import { probeServers, Transport } from "../../transport/transport";
+import { NonRetryableError, probeServers, Transport } from "../../transport/transport";
 import type { ServersUpdate } from "../update";
 
 type UpgradeUpdate = Pick<ServersUpdate, "transport" | "settings" | "log" | "lock">;
@@ -32,27 +32,29 @@ async function hasUpgradeStarted(transport: Transport, lost: readonly string[]):
 
 /**
  * Only a restore can undo an upgrade. The snapshot can take minutes, so the caller must pass the quorum gate again.
- * @throws if the snapshot fails, unless a server is down or in consul:gate.skip: the update is then a repair
+ * @throws if the snapshot fails, unless consul:gate.skip is set, or the server that is down may be needed for a leader
  */
 export async function takeUpgradeSnapshot(update: UpgradeUpdate, { directory, down }: Upgrade): Promise<void> {
   const { transport, log } = update;
   const { version, gate } = update.settings;
   const lost = down === undefined ? gate.skip : [...gate.skip, down];
-  updatesWithSnapshot.add(update);
+  let isRequired = lost.length === 0;
 
   try {
-    if (await hasUpgradeStarted(transport, lost)) return;
+    if (!(await hasUpgradeStarted(transport, lost))) {
+      const { leader } = await readCluster(transport, { waitSeconds: 30, avoid: lost });
+      isRequired = gate.skip.length === 0;
 
-    const { leader } = await readCluster(transport, { waitSeconds: 30, avoid: lost });
-    // The leader may be a legacy server during a migration. The others forward the request to it.
-    const host = leader ?? (await transport.list()).find(({ status }) => status === "Running");
-    const file = host && (await saveOnServer(transport, host, directory, "upgrade"));
-    if (file) log.info(`took snapshot ${file.id} before the upgrade to Consul ${version}`);
+      // The leader may be a legacy server during a migration. The others forward the request to it.
+      const host = leader ?? (await transport.list()).find(({ status }) => status === "Running");
+      const file = host && (await saveOnServer(transport, host, directory, "upgrade"));
+      if (file) log.info(`took snapshot ${file.id} before the upgrade to Consul ${version}`);
+    }
   } catch (error) {
     const message = `cannot take a snapshot before the upgrade to Consul ${version}: ${(error as Error).message}`;
-    if (lost.length === 0) {
-      throw new Error(`${message}\nFix this and run \`pulumi up\` again to resume.`);
-    }
+    if (isRequired) throw new NonRetryableError(`${message}\nFix this and run \`pulumi up\` again to resume.`);
+
     log.warn(`${message}; continuing because ${down === undefined ? "consul:gate.skip is set" : `${down} is down`}`);
   }
+  updatesWithSnapshot.add(update);
 }

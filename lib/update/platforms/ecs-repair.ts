@@ -1,10 +1,19 @@
 // What an update repairs on ECS servers although their resources have no diff, or their turn has not come. A hook that
 // fails saves no tags, so after a revert only the instance knows that it has another configuration.
 
-import { Blocker, getSamples, isConsulDown, ProbeResult, QuorumPassed, Server } from "../../consul/quorum";
+import {
+  Blocker,
+  cannotStart,
+  describeUnresponsive,
+  getSamples,
+  isConsulDown,
+  ProbeResult,
+  QuorumPassed,
+  Server,
+} from "../../consul/quorum";
 import type { UserData } from "../../instance/user-data";
 import { serverSnapshotDirs } from "../../snapshots/snapshots";
-import type { CheckResult } from "../../transport/quorum-gate";
+import { CheckResult, toFailedCheck } from "../../transport/quorum-gate";
 import { Host, NonRetryableError } from "../../transport/transport";
 import { formatDocsPath } from "../../util/hints";
 import { isStoppedByUpdate, probeHost } from "../hosts";
@@ -25,23 +34,23 @@ export async function repairDownServers(
   const hasLeader = servers.some(({ view }) => getSamples(view).at(-1)?.leader);
   const isSuspect = (name: string): boolean => !hasLeader || blockers.some(({ server }) => server === name);
 
-  const reasons: string[] = [];
-  let final = false;
+  const results: (CheckResult | undefined)[] = [];
   for (const host of await update.transport.list()) {
     if (update.gate.isSkipped(host.name) || !isSuspect(host.name)) continue;
 
     try {
       const gateView = servers.find(({ name }) => name === host.name)?.view;
-      const reason = await (host.status === "Running"
-        ? repairRunningInstance(update, host, gateView)
-        : repairStoppedInstance(update, host));
-      if (reason !== undefined) reasons.push(reason);
+      const isRunning = host.status === "Running";
+      results.push(
+        await (isRunning ? repairRunningInstance(update, host, gateView) : repairStoppedInstance(update, host)),
+      );
     } catch (error) {
-      reasons.push((error as Error).message);
-      final ||= error instanceof NonRetryableError;
+      results.push(toFailedCheck(error as Error));
     }
   }
-  return reasons.length > 0 ? { reasons, final } : undefined;
+
+  const reasons = results.flatMap((result) => result?.reasons ?? []);
+  return reasons.length > 0 ? { reasons, final: results.some((result) => result?.final) } : undefined;
 }
 
 /** @param gateView the gate does not probe the server that it is about to stop, nor any while an instance is stopped */
@@ -49,7 +58,7 @@ async function repairRunningInstance(
   update: EcsUpdate,
   host: Host,
   gateView: ProbeResult | undefined,
-): Promise<string | undefined> {
+): Promise<CheckResult | undefined> {
   const { id, name } = host;
   const view = gateView ?? (await probeHost(update, host));
   const { unit, installed = "" } = getSamples(view).at(-1) ?? {};
@@ -57,23 +66,26 @@ async function repairRunningInstance(
   if (!isConsulDown(view) || isBooting || unit === "left") return undefined;
 
   const userData = await update.getUserData(name);
-  if (userData === undefined) return `${name} is waiting for its configuration`;
-  if (installed === userData.config) return undefined;
+  if (userData === undefined) return { reasons: [`${name} is waiting for its configuration`] };
+  if (installed === userData.config) {
+    const isUnknownToGate = gateView === undefined && cannotStart({ name, view });
+    return isUnknownToGate ? { reasons: [describeUnresponsive({ name, view })], final: true } : undefined;
+  }
 
   await prepareRepair(update, host);
   update.log.warn(`${name} (${id}) ${unit === "absent" ? withoutUserDataWarning : downWarning}`);
   await runStep(update, steps.repairInstance, name, userData);
-  return `${name} is starting with the desired configuration`;
+  return { reasons: [`${name} is starting with the desired configuration`] };
 }
 
-async function repairStoppedInstance(update: EcsUpdate, host: Host): Promise<string | undefined> {
+async function repairStoppedInstance(update: EcsUpdate, host: Host): Promise<CheckResult | undefined> {
   if (!(await isStoppedByUpdate(update, host))) return undefined;
 
   const userData = await update.getUserData(host.name);
-  if (userData === undefined) return `${host.name} is waiting for its configuration`;
+  if (userData === undefined) return { reasons: [`${host.name} is waiting for its configuration`] };
 
   await startIfStoppedByUpdate(update, host.name, userData);
-  return `${host.name} is starting with the desired configuration`;
+  return { reasons: [`${host.name} is starting with the desired configuration`] };
 }
 
 /** @returns whether it was started, with this user data */
@@ -135,7 +147,7 @@ export async function repairSkippedServer(
     if (host.status !== "Running") return;
 
     const { unit = "", installed } = getSamples(await probeHost(update, host)).at(-1) ?? {};
-    if (!installed || installed === userData.config || ["dead", "left"].includes(unit)) return;
+    if (!installed || installed === userData.config || ["dead", "recovering", "left"].includes(unit)) return;
 
     await update.certificates.waitUntilValid();
     await runStep(update, steps.configureInstance, server, userData, "reload", passGate);

@@ -2,6 +2,7 @@
 
 import { setTimeout as sleep } from "timers/promises";
 import { certificateDates } from "../../consul/commands";
+import { isConsulDown } from "../../consul/quorum";
 import { getUpdateEffect, InstanceDiff } from "../../instance/diff";
 import { getInstanceLayout } from "../../consul/config/instance-layout";
 import type { Tags } from "../../instance/tags";
@@ -12,7 +13,7 @@ import { getRolloutTarget, validateTargetChange, validateVersionChange } from ".
 import { CertificateMonitor, CertificateMonitorArgs } from "../certificate-monitor";
 import { createUpdateGate } from "../gate";
 import { checkLogStore } from "../guards/log-store";
-import { isServerDown } from "../hosts";
+import { isServerDown, probeHost } from "../hosts";
 import { changesSigningCa, planRotationStep, prepareRotation } from "../rotation";
 import { runOnce, runStep } from "../run";
 import { beginUpdate, repairManagementToken } from "../servers";
@@ -56,17 +57,22 @@ export function sortServers({ transport: { names }, gate }: EcsUpdate, urgent: r
 
 /**
  * Lists the servers that may need the provider before they can be healthy. Any other server's gate would wait for them:
- * those without an instance, or else the stopped ones, or else those whose address changes.
+ * those without an instance, or else the stopped ones, or else those whose address changes, or else those that are down.
+ * @param canProbe false if the order must be the one that a preview finds
  */
-export async function listUrgentServers(update: EcsUpdate): Promise<string[]> {
+export async function listUrgentServers(update: EcsUpdate, canProbe: boolean): Promise<string[]> {
   // If the ECS API fails, the quorum gate reports that as soon as it matters.
   const instances = await update.transport.list().catch(() => []);
 
   const missing = instances.filter(({ status }) => status === "missing");
   const stopped = instances.filter(({ status }) => status === "Stopped");
   const moving = instances.filter((instance) => hasOtherAddress(update, instance));
-  const urgent = [missing, stopped, moving].find((group) => group.length > 0) ?? [];
-  return urgent.map(({ name }) => name);
+  const urgent = [missing, stopped, moving].find((group) => group.length > 0);
+  if (urgent !== undefined || !canProbe) return (urgent ?? []).map(({ name }) => name);
+
+  const running = instances.filter(({ status }) => status === "Running");
+  const views = await Promise.all(running.map((instance) => probeHost(update, instance)));
+  return running.filter((_, i) => isConsulDown(views[i])).map(({ name }) => name);
 }
 
 /** Rejects a skipped step of an upgrade or a rotation. It sends no request, so a preview can call it. */

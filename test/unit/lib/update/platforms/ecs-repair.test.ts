@@ -6,8 +6,13 @@ import { Command } from "../../../../../lib/consul/commands";
 import { memberStatus } from "../../../../../lib/consul/members";
 import { Sample } from "../../../../../lib/consul/quorum";
 import { getConfigTags } from "../../../../../lib/instance/tags";
-import { encodeUserData, encodeUserDataForStop, UserData } from "../../../../../lib/instance/user-data";
-import { CommandResult, Host } from "../../../../../lib/transport/transport";
+import {
+  encodeUserData,
+  encodeUserDataForStop,
+  parseStoredUserData,
+  UserData,
+} from "../../../../../lib/instance/user-data";
+import { CommandResult, Host, NonRetryableError } from "../../../../../lib/transport/transport";
 import {
   convergeServers,
   createEcsUpdate,
@@ -41,6 +46,10 @@ class RepairableCloud extends FakeCloud {
   /** Such as "reload consul-1". */
   readonly changes: string[] = [];
   applyProblem: string | undefined;
+  /** The snapshot itself always fails. */
+  hasLeaderForSnapshot = false;
+  /** The servers that `recover --lost` has removed from Raft. */
+  givenUp: readonly string[] = [];
 
   constructor() {
     super({ ...createFakeServers(), configDigests: Object.fromEntries(serverNames.map((name) => [name, "good"])) });
@@ -68,12 +77,15 @@ class RepairableCloud extends FakeCloud {
     const { script = "", args = [] } = command[0] ?? {};
     if (this.instances[name]?.isOffline) return { problem: assistantOfflineMessage };
     if (isQuorumProbe(command)) return { output: `${JSON.stringify(this.sample(name))}\n`.repeat(2) };
+    if (script === "snapshots/cluster.sh" && this.hasLeaderForSnapshot) return { output: "leader consul-1\n" };
     if (script.startsWith("snapshots/")) {
       this.changes.push("snapshot");
-      return { problem: "no leader", ran: true };
+      // Any other error is retried for 30 s.
+      throw new NonRetryableError("the snapshot failed");
     }
     if (script !== "instance/apply.sh") return super.respond(name, command);
-    if (this.applyProblem !== undefined) return { problem: this.applyProblem, ran: true };
+    if (this.applyProblem !== undefined)
+      return { problem: this.applyProblem, ran: this.applyProblem !== assistantOfflineMessage };
 
     this.changes.push(`${args[1] ?? ""} ${name}`);
     this.instances[name] = {};
@@ -90,7 +102,14 @@ class RepairableCloud extends FakeCloud {
       const isUp = this.instances[Name]?.unit === undefined;
       return { Name, Status: isUp ? memberStatus.alive : memberStatus.failed };
     });
-    return { ...sample, members, installed };
+    const raft = sample.raft && { Servers: sample.raft.Servers.filter(({ Node }) => !this.givenUp.includes(Node)) };
+    const health = sample.health && {
+      Servers: sample.health.Servers.map((server) => ({
+        ...server,
+        Healthy: this.instances[server.Name]?.unit === undefined,
+      })),
+    };
+    return { ...sample, members, raft, health, installed };
   }
 }
 
@@ -173,6 +192,12 @@ describe("the repair of ECS servers", () => {
     await rejects(converge(), /healthy:\n {2}consul-2 has Consul in a restart loop \(the cause\): correct or revert/);
   });
 
+  it("does so too if it is that server's turn, as in a retry", async () => {
+    cloud.instances["consul-1"] = { unit: "crash-loop" };
+
+    await rejects(change("consul-1"), /(?<!minutes):\n {2}consul-1 has Consul in a restart loop \(the cause\)/);
+  });
+
   it("fails at once if the desired configuration is invalid", async () => {
     cloud.instances["consul-2"] = { unit: "crash-loop", installed: "bad" };
     cloud.applyProblem = "the new Consul configuration is invalid";
@@ -201,6 +226,31 @@ describe("the repair of ECS servers", () => {
 
     await change("consul-1", ["imageId"]);
     deepEqual(cloud.changes, ["stop consul-1"]);
+  });
+
+  it("lets it change an instance that someone has stopped, while that is a Raft peer", async () => {
+    cloud.instances["consul-2"] = { status: "Stopped" };
+
+    await change("consul-2", ["imageId"]);
+    equal(parseStoredUserData(cloud.storedUserData.get("i-consul-2") ?? "").isStoppedByUpdate, true);
+  });
+
+  it("does not let it start a server that a recovery has given up or stopped", async () => {
+    cloud.instances["consul-2"] = { status: "Stopped" };
+    cloud.givenUp = ["consul-2"];
+    await rejects(change("consul-2", ["imageId"]), /consul-2 \(i-consul-2\) is Stopped/);
+
+    for (const name of serverNames) cloud.instances[name] = { unit: "recovering" };
+    await rejects(change("consul-2", ["imageId"], createUpdate({ waitMinutes: 0 })), /is stopped for a recovery/);
+    deepEqual({ changes: cloud.changes, stored: cloud.storedUserData.size }, { changes: [], stored: 0 });
+  });
+
+  it("installs no new version without a snapshot if the other servers have a leader", async () => {
+    cloud.instances["consul-3"] = { unit: "crash-loop", installed: "bad", tags: { "consul-version": "1.22.1" } };
+    cloud.hasLeaderForSnapshot = true;
+
+    await rejects(converge(createUpdate({ backups: {} })), /cannot take a snapshot/);
+    deepEqual([...new Set(cloud.changes)], ["snapshot"]);
   });
 
   it("tries the snapshot for a rollback before a repair installs a new version", async () => {
@@ -275,11 +325,26 @@ describe("the repair of ECS servers", () => {
     deepEqual(cloud.changes, ["reload consul-2"]);
   });
 
-  it("updates a stopped instance first, or else one whose address changes", async () => {
+  it("does not reboot a server in gate.skip that quorum depends on, if a command fails", async () => {
+    cloud.instances["consul-2"] = { installed: "bad" };
+    cloud.instances["consul-3"] = { unit: "running" };
+    cloud.applyProblem = assistantOfflineMessage;
+
+    await rejects(converge(createUpdate({ skip: ["consul-2"], waitMinutes: 0 })), /not all servers are healthy/);
+    deepEqual(cloud.changes, []);
+    match(warnings.join("\n"), /consul-2 is healthy and needed for quorum/);
+  });
+
+  it("updates a stopped instance first, or else one whose address changes, or else one that is down", async () => {
+    cloud.instances["consul-1"] = { unit: "running" };
+    cloud.instances["consul-3"] = { unit: "crash-loop" };
+    deepEqual(await listUrgentServers(createUpdate(), true), ["consul-3"]);
+    deepEqual(await listUrgentServers(createUpdate(), false), []);
+
     cloud.instances["consul-2"] = { address: "10.0.0.9" };
-    deepEqual(await listUrgentServers(createUpdate()), ["consul-2"]);
+    deepEqual(await listUrgentServers(createUpdate(), true), ["consul-2"]);
 
     cloud.instances["consul-3"] = { status: "Stopped" };
-    deepEqual(await listUrgentServers(createUpdate()), ["consul-3"]);
+    deepEqual(await listUrgentServers(createUpdate(), true), ["consul-3"]);
   });
 });
