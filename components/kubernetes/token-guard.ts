@@ -26,7 +26,8 @@ export function createTokenPreflight({ apps = [], gate }: Settings, cluster: Clu
     for (const { name, tokenGeneration } of apps.filter((app) => app.revokeOldToken && app.tokenGeneration > 1)) {
       createLog().warn(
         `while ${name} has revokeOldToken, incrementing its tokenGeneration revokes the pods' token at once. ` +
-          `Replace it with revokedGeneration: ${tokenGeneration - 1}, which changes nothing now`,
+          `If generation ${tokenGeneration} is not deployed yet, remove it unless the token has leaked. ` +
+          `Once it is, replace it with revokedGeneration: ${tokenGeneration - 1}, which then changes nothing`,
       );
     }
     if (isAllowed) return;
@@ -51,7 +52,7 @@ async function findProblem(
   isRetry: boolean,
 ): Promise<string | undefined> {
   const deployed = readDeployedTokens(state, app.name);
-  const desired = { tokenGeneration: app.tokenGeneration, revokesPrevious: revokesPreviousToken(app) };
+  const desired = { ...app, revokesPrevious: revokesPreviousToken(app) };
   const revocation = deployed && findRevocation(deployed, desired, isRetry);
   if (deployed === undefined || revocation === undefined) return undefined;
 
@@ -76,7 +77,7 @@ async function findProblem(
   if (pods.length === 0) return undefined;
 
   const fix = revocation.current
-    ? `Its Secret holds that token, so set tokenGeneration to ${deployed.published}, or to ${deployed.published + 1} without revokeOldToken`
+    ? `Its Secret holds that token, so set tokenGeneration to ${deployed.published}, or to ${deployed.published + 1} without revokeOldToken and revokedGeneration`
     : `Restart them, for example with \`kubectl rollout restart -n ${namespace} deployment/NAME\`, and run \`pulumi up\` again`;
   return `${change} that these pods still use: ${formatNames(pods)}. ${fix}`;
 }

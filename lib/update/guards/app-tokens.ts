@@ -14,6 +14,8 @@ export interface DeployedTokens {
 export interface TokenSettings {
   readonly tokenGeneration: number;
   readonly revokesPrevious: boolean;
+  /** Unlike `revokedGeneration`, it may revoke the token that the same edit replaces. */
+  readonly revokeOldToken: boolean;
 }
 
 export interface Revocation {
@@ -52,7 +54,7 @@ export function readDeployedTokens(state: ClusterState, app: string): DeployedTo
  */
 export function findRevocation(
   { generations, published }: Omit<DeployedTokens, "namespace">,
-  { tokenGeneration, revokesPrevious }: TokenSettings,
+  { tokenGeneration, revokesPrevious, revokeOldToken }: TokenSettings,
   isRetry: boolean,
 ): Revocation | undefined {
   const kept = revokesPrevious ? [tokenGeneration] : [tokenGeneration, tokenGeneration - 1];
@@ -65,5 +67,5 @@ export function findRevocation(
   if (!previous && !current) return undefined;
 
   const issuesToken = tokenGeneration > (isRetry ? published : Math.max(...generations));
-  return { previous, current, isImmediate: revokesPrevious && issuesToken };
+  return { previous, current, isImmediate: revokeOldToken && issuesToken };
 }

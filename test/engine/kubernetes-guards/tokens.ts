@@ -137,7 +137,7 @@ export function describeTokenGuard(stack: GuardedStack): void {
         const text = await deploy(withToken(generation, true));
 
         match(text, /warning: this update revokes the token of stock at once/);
-        match(text, new RegExp(`Replace it with revokedGeneration: ${generation - 1}`));
+        match(text, new RegExp(`replace it with revokedGeneration: ${generation - 1}`));
         deepEqual(await listGenerations(), [String(generation)]);
       }
     });

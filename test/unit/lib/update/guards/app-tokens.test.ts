@@ -6,7 +6,8 @@ interface Case {
   /** Defaults to the newest. */
   readonly published?: number;
   readonly to: number;
-  readonly revoke?: boolean;
+  /** With `revokeOldToken`, unless it names the other setting. */
+  readonly revoke?: boolean | "revokedGeneration";
   readonly isRetry?: boolean;
   readonly revokes: "nothing" | "previous" | "current" | "previous and current" | "at once";
 }
@@ -30,6 +31,7 @@ const cases: Record<string, Case> = {
   },
   "a failed revert, repeated": { deployed: [1, 2], to: 1, isRetry: true, revokes: "current" },
   "a leak": { deployed: [1], to: 2, revoke: true, revokes: "at once" },
+  "both steps in one edit": { deployed: [1], to: 2, revoke: "revokedGeneration", revokes: "previous and current" },
   "a second leak": { deployed: [2], to: 3, revoke: true, revokes: "at once" },
   "the first step after a finished rotation": { deployed: [2], to: 3, revokes: "nothing" },
   "a leak during a rotation": { deployed: [1, 2], to: 3, revoke: true, revokes: "at once" },
@@ -54,7 +56,8 @@ describe("the tokens of an application that an update revokes", () => {
   for (const [name, { deployed, published, to, revoke = false, isRetry = false, revokes }] of Object.entries(cases)) {
     it(`${name}: ${revokes}`, () => {
       const tokens = { generations: deployed, published: published ?? Math.max(...deployed) };
-      const found = findRevocation(tokens, { tokenGeneration: to, revokesPrevious: revoke }, isRetry);
+      const settings = { tokenGeneration: to, revokesPrevious: revoke !== false, revokeOldToken: revoke === true };
+      const found = findRevocation(tokens, settings, isRetry);
 
       const revoked = [found?.previous && "previous", found?.current && "current"].filter(Boolean).join(" and ");
       deepEqual(found?.isImmediate ? "at once" : revoked || "nothing", revokes);
