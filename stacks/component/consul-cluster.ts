@@ -55,7 +55,6 @@ function createChildren(
   args: ConsulClusterArgs,
   transports: Transports,
 ): ConsulOutputs {
-  if (getRun().isUnitTest) completeUserMocks(name);
   if (getRun().ownsProcess && isUpdating()) endRunOnInterrupt();
 
   const region = pulumi.runtime.allConfig()["alicloud:region"];
@@ -64,6 +63,7 @@ function createChildren(
   // A message about a resource that is never registered would hold up those of every later run in this process.
   component.urn.apply(() => warnings.forEach((warning) => void pulumi.log.warn(warning, component)));
   notifyClusterObserver({ name, settings, component });
+  if (getRun().isUnitTest) completeUserMocks(name, settings);
 
   const { cloud, pods } = { ...getFakeTransports(settings), ...transports };
   // The alias matches the standalone program, which creates the same resources at the root of the stack.

@@ -1,11 +1,16 @@
 import { createHash } from "crypto";
 import { getRun } from "../../components/pulumi/run";
 import { getMonitor } from "../../components/pulumi/sdk";
+import { ports } from "../../lib/consul/config/node-config";
+import type { Settings } from "../../settings";
+import { outputsVersion } from "../outputs";
 
 type Properties = Record<string, unknown>;
 
+const fakeExpiry = "2126-11-19T00:00:00Z";
+
 /** Ordinary mocks return only a resource's inputs. This adds the outputs that the cluster reads, unless they have them. */
-export function completeUserMocks(cluster: string): void {
+export function completeUserMocks(cluster: string, settings: Settings): void {
   const { resources } = getRun();
   const monitor = getMonitor();
   if (monitor?.mocks === undefined) return;
@@ -19,9 +24,33 @@ export function completeUserMocks(cluster: string): void {
       const isOurs = resources.some((own) => own.cluster === cluster && own.type === type && own.name === name);
       if (!isOurs) return result;
 
-      const inputs = args.inputs as Properties;
-      return { ...result, state: { ...buildFakeOutputs(type, name, inputs), ...result.state } };
+      const fakes =
+        type === "pulumi:pulumi:StackReference"
+          ? { outputs: buildFakeServersStack(settings) }
+          : buildFakeOutputs(type, name, args.inputs as Properties);
+      return { ...result, state: { ...fakes, ...result.state } };
     },
+  };
+}
+
+/** The outputs of `serversStack` that an agents stack reads. */
+function buildFakeServersStack({ datacenter, version }: Settings): Properties {
+  const addresses = ["192.0.2.1", "192.0.2.2", "192.0.2.3"];
+  const gossipKey = Buffer.alloc(32).toString("base64");
+
+  return {
+    outputsVersion,
+    datacenter,
+    consulVersion: version,
+    retryJoin: addresses,
+    serverNames: addresses.map((_, i) => `consul-${i + 1}`),
+    serverUrls: addresses.map((address) => `https://${address}:${ports.https}`),
+    caCertificate: fakePem("CERTIFICATE", "servers"),
+    gossipKey,
+    gossipKeys: [gossipKey],
+    agentToken: "00000000-0000-4000-8000-000000000001",
+    managementToken: "00000000-0000-4000-8000-000000000002",
+    expiry: { ca: fakeExpiry, serverCertificate: fakeExpiry, gossipKey: fakeExpiry },
   };
 }
 
@@ -41,7 +70,7 @@ export function buildFakeOutputs(type: string, name: string, inputs: Properties)
       return {
         certPem: fakePem("CERTIFICATE", name),
         validityStartTime: "2026-11-21T00:00:00Z",
-        validityEndTime: "2126-11-19T00:00:00Z",
+        validityEndTime: fakeExpiry,
       };
     case "alicloud:ram/role:Role":
       return { arn: `acs:ram::1234567890123456:role/${String(inputs.roleName)}` };

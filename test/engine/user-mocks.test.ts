@@ -11,7 +11,11 @@ describe("ConsulCluster under a user's mocks", function () {
 
   for (const sdk of ["oldest", "newest"]) {
     it(`declares its resources, and opens no socket and starts no process: ${sdk} SDK`, async () => {
-      const clusters = [{ ...readClusterArgs("prod"), contents: "examples/contents" }, readClusterArgs("dev")];
+      const clusters = [
+        { ...readClusterArgs("prod"), contents: "examples/contents" },
+        readClusterArgs("dev"),
+        readClusterArgs("prod-agents"),
+      ];
       const sdkDir = sdk === "newest" ? await buildExample("pulumi-sdk") : programDir;
       const args = [
         "--require=./lib/typescript-loader.js",
@@ -33,7 +37,8 @@ describe("ConsulCluster under a user's mocks", function () {
       const onEcs = ["Instance", "Instance", "Instance", "ContentsSync"];
       equal(version === dependencies["@pulumi/pulumi"], sdk === "newest");
       deepEqual(attempts, []);
-      deepEqual(runs.map(listWorkloads), [onEcs, onEcs, ["StatefulSet"], ["StatefulSet"]]);
+      deepEqual(runs.map(listWorkloads), [onEcs, onEcs, ["StatefulSet"], ["StatefulSet"], null, null]);
+      equal(runs.filter((types) => types.some((type) => type.endsWith(":DaemonSet"))).length, runs.length);
     });
   }
 });
