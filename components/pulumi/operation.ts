@@ -53,7 +53,12 @@ export function findCli(stack: string | undefined): Cli {
 
   // A workspace gives its `envVars`, such as the backend, only to the CLI.
   const isOwnChild = cli !== undefined && others.length === 0 && runsInlineProgram(cli, stack);
-  return { operation, args, env: process.env, ...(isOwnChild && readProcessContext(cli.pid)) };
+  return {
+    operation,
+    args: others.length === 0 ? args : [],
+    env: process.env,
+    ...(isOwnChild && readProcessContext(cli.pid)),
+  };
 }
 
 /** Whether the CLI saves or follows a plan, which the update must match exactly. */
