@@ -28,6 +28,11 @@ export interface GateAction {
 
 export type Action = InstanceAction | GateAction;
 
+/** A check that starts as passing hides its instance only later, if at all. */
+export function hidesAtOnce(action: Action): boolean {
+  return action.type === "expire-heartbeat" || (action.type === "add-check" && !action.check.isPassing);
+}
+
 /** One line for the log. It also identifies the action. */
 export function describeAction(action: Action): string {
   if ("pod" in action) {

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from "timers/promises";
 import { Catalog, HealthObject, summarizeCatalog } from "./catalog";
 import type { Check } from "./checks";
 import { hasStatus, HttpError, readJson, readText, Request, send } from "./http";
-import { CheckObject, Instance, isAddedCheck, ServiceObject, summarizeInstances } from "./instance";
+import { CheckObject, checkPrefix, Instance, isAddedCheck, ServiceObject, summarizeInstances } from "./instance";
 
 export interface Watcher {
   readonly getNodeName: () => string;
@@ -50,6 +50,9 @@ const writeTimeoutMs = 8000;
 /** Consul's longest blocking query. It adds up to a sixteenth. */
 const waitSeconds = 600;
 const maxWatchPauseMs = 5000;
+/** Filters keep the responses small on a node with many instances. The index still covers every check. */
+const addedChecksFilter = encodeURIComponent(`CheckID contains "${checkPrefix}"`);
+const noChecksFilter = encodeURIComponent('CheckID == ""');
 
 /** @param token empty if Consul has no ACLs */
 export function connectToAgents(port: number, token: string, exists: Agents["exists"]): Agents {
@@ -88,12 +91,13 @@ export function connectToAgents(port: number, token: string, exists: Agents["exi
   /** The agent has no blocking query for its own list of instances, but it syncs every change to the catalog at once. */
   async function follow(ip: string, endpoint: string, watcher: Watcher, signal: AbortSignal): Promise<void> {
     const hasChecks = endpoint === "health/node";
+    const filter = hasChecks ? `&filter=${addedChecksFilter}` : "";
 
     for (let index = "0", failures = 0; !signal.aborted;) {
       const previous = index;
       try {
         const path = `v1/${endpoint}/${encodeURIComponent(watcher.getNodeName())}?stale&index=${index}&wait=${waitSeconds}s`;
-        const response = await request(ip, path, { signal, timeoutMs: waitSeconds * 1100 });
+        const response = await request(ip, path + filter, { signal, timeoutMs: waitSeconds * 1100 });
         const text = await readText(response);
         if (hasChecks) watcher.onAddedChecks((JSON.parse(text) as CheckObject[]).filter(isAddedCheck));
         index = String(response.headers["x-consul-index"] ?? 0);
@@ -138,7 +142,7 @@ export function connectToAgents(port: number, token: string, exists: Agents["exi
     },
 
     async checkLeader(ip, nodeName) {
-      await list(ip, `health/node/${encodeURIComponent(nodeName)}?consistent`);
+      await list(ip, `health/node/${encodeURIComponent(nodeName)}?consistent&filter=${noChecksFilter}`);
     },
 
     async addCheck(ip, instanceId, { id, name, notes, isPassing, fields }) {

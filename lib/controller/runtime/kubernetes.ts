@@ -50,7 +50,7 @@ const listTimeoutMs = 15_000;
 export function connectToKubernetes(url: string, accountDir: string): Kubernetes & PodSource {
   const ca = readFileSync(join(accountDir, "ca.crt"));
   // The cluster's CA can be an intermediate.
-  const agent = new Agent({ ca, allowPartialTrustChain: true, keepAlive: true, maxFreeSockets: 4, timeout: 30_000 });
+  const agent = new Agent({ ca, allowPartialTrustChain: true, keepAlive: true, maxFreeSockets: 16, timeout: 30_000 });
 
   function request(namespace: string, path: string, options: Partial<Request> = {}): Promise<IncomingMessage> {
     // The kubelet replaces the token every hour.

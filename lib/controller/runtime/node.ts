@@ -1,6 +1,6 @@
 // The pods and instances of one node. It has one read or one batch of changes at a time, so a slow agent delays only its own.
 
-import { Action, describeAction } from "./action";
+import { Action, describeAction, hidesAtOnce } from "./action";
 import { applyAction, CatalogError, Clients, createLeaderCheck } from "./apply";
 import { CheckHistory } from "./check-history";
 import { findCheck, isReadinessCheck } from "./checks";
@@ -206,6 +206,7 @@ export class Node {
 
     for (const action of actions) {
       // The next plan may have an instance to hide, which must not wait for this.
+      if (!hidesAtOnce(action) && hasNewTermination(pods, this.pods)) break;
       if (this.pods !== pods && isCleanup(action)) continue;
 
       const description = describeAction(action);
@@ -237,6 +238,11 @@ export class Node {
 function describeOldSandbox(pod: Pod): Pod {
   const containers = pod.containers.map((container) => ({ ...container, state: "exited" as const }));
   return { ...pod, uid: `${pod.uid}@${pod.ip}`, containers };
+}
+
+function hasNewTermination(before: readonly Pod[], after: readonly Pod[]): boolean {
+  const wasLive = ({ uid }: Pod): boolean => before.some((pod) => pod.uid === uid && pod.phase === "live");
+  return after.some((pod) => pod.phase === "terminating" && wasLive(pod));
 }
 
 /** Whether callers get the same instances before and after it. */

@@ -6,7 +6,7 @@
 // 4. It counts what callers get (substitutes.ts), and changes nothing without a leader (apply.ts).
 // 5. An address is not an identity: it sees only the instances that are a pod's (match.ts).
 
-import type { Action, InstanceAction } from "./action";
+import { Action, hidesAtOnce, InstanceAction } from "./action";
 import { Check, findCheck } from "./checks";
 import { findExpiredHeartbeat, isGone, listChecksForFacts } from "./facts";
 import { planGate } from "./gate";
@@ -33,8 +33,8 @@ export function planActions(nodes: readonly NodeView[], surroundings: Surroundin
     const gates = node.pods.flatMap((pod) => planGate(pod, matches, changes, now));
 
     // Hiding is urgent, and an instance must not be visible between one check and the next.
-    const hides = ({ type }: Action): boolean => type === "add-check" || type === "expire-heartbeat";
-    return [...changes.filter(hides), ...gates, ...changes.filter((action) => !hides(action))];
+    const rank = (action: Action): number => (hidesAtOnce(action) ? 0 : action.type === "add-check" ? 1 : 2);
+    return [...gates, ...changes].sort((a, b) => rank(a) - rank(b));
   });
 }
 

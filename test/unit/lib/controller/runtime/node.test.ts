@@ -75,6 +75,17 @@ describe("the controller's changes on one node", () => {
     assert.deepEqual(state.hidden, ["a", "b", "c"]);
   });
 
+  it("leave checks that start as passing to the next plan once another pod terminates", async () => {
+    const { state, node, advance, hides } = await startNode();
+    const other = { ...pod, name: "other", uid: "other", ip: "10.1.0.2" };
+    node.updatePod({ ...other, phase: "live" });
+    await advance([]);
+    state.onWrite = () => node.updatePod(other);
+
+    await advance(hides.map((action, i) => ({ ...action, check: { ...action.check, isPassing: i === 2 } })));
+    assert.deepEqual(state.hidden, ["a", "b"]);
+  });
+
   it("end with the write during which the substitute was lost, however quick it is", async () => {
     const { state, podNames, advance, hides } = await startNode();
     const substitute = { ...pod, name: "next", uid: "next" };
