@@ -42,10 +42,17 @@ describe("servers in the whole program", () => {
     const cloud = new ProdCloud();
     const { resources, outputs } = await runFixture("prod", undefined, new ProvidersWithCloud(cloud));
 
-    // stale-credentials.sh reports whether an interrupted rotation left old credentials behind.
+    // The first probe decides the order of the servers. stale-credentials.sh reports whether an interrupted rotation
+    // left old credentials behind.
     deepEqual(
       cloud.commands.map(([call]) => call?.script),
-      ["instance/certificate.sh", "scripts/stale-credentials.sh", "instance/quorum.sh", "snapshots/cluster.sh"],
+      [
+        "instance/certificate.sh",
+        "instance/quorum.sh",
+        "scripts/stale-credentials.sh",
+        "instance/quorum.sh",
+        "snapshots/cluster.sh",
+      ],
     );
     equal(outputs.consulVersion?.value, pinnedVersion);
 
@@ -119,8 +126,8 @@ describe("servers in the whole program", () => {
 
     // The check for data loss runs concurrently with the cleanup.
     const commands = cloud.commands.filter(([call]) => call?.script !== "snapshots/cluster.sh");
-    equal(commands.length, 8);
-    const [lock = [], findOutdated = [], revoke = [], unlock = []] = commands.slice(4);
+    equal(commands.length, 9);
+    const [lock = [], findOutdated = [], revoke = [], unlock = []] = commands.slice(5);
     match(summarizeCommand(lock), /"Verb":"cas".*consul-operation\/lock/);
     match(summarizeCommand(unlock), /"Verb":"delete-cas".*consul-operation\/lock/);
     match(

@@ -10,10 +10,11 @@ import type { UserData } from "../../instance/user-data";
 import { isSameVersion } from "../../consul/versions/releases";
 import { serverSnapshotDirs } from "../../snapshots/snapshots";
 import { getRolloutTarget, validateTargetChange, validateVersionChange } from "../../consul/versions/upgrade";
+import { probeServers } from "../../transport/transport";
 import { CertificateMonitor, CertificateMonitorArgs } from "../certificate-monitor";
 import { createUpdateGate } from "../gate";
 import { checkLogStore } from "../guards/log-store";
-import { isServerDown, probeHost } from "../hosts";
+import { isServerDown } from "../hosts";
 import { changesSigningCa, planRotationStep, prepareRotation } from "../rotation";
 import { runOnce, runStep } from "../run";
 import { beginUpdate, repairManagementToken } from "../servers";
@@ -70,9 +71,8 @@ export async function listUrgentServers(update: EcsUpdate, canProbe: boolean): P
   const urgent = [missing, stopped, moving].find((group) => group.length > 0);
   if (urgent !== undefined || !canProbe) return (urgent ?? []).map(({ name }) => name);
 
-  const running = instances.filter(({ status }) => status === "Running");
-  const views = await Promise.all(running.map((instance) => probeHost(update, instance)));
-  return running.filter((_, i) => isConsulDown(views[i])).map(({ name }) => name);
+  const servers = await probeServers(update.transport, instances, { lost: update.settings.gate.skip }).catch(() => []);
+  return servers.filter(({ view }) => isConsulDown(view)).map(({ name }) => name);
 }
 
 /** Rejects a skipped step of an upgrade or a rotation. It sends no request, so a preview can call it. */
