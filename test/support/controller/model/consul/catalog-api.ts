@@ -20,10 +20,21 @@ function read(servers: Servers, path: string): unknown {
   }
 }
 
+/** A blocking query also ends after a change that its filter leaves out. */
+function applyFilter(result: unknown, filter: string | null): unknown {
+  if (filter === null) return result;
+
+  const [, operator, value = ""] = /^CheckID (==|contains) "(.*)"$/.exec(filter) ?? [];
+  if (operator === undefined) throw new Error(`the model has no filter ${filter}`);
+
+  const checks = result as readonly { readonly CheckID: string }[];
+  return checks.filter(({ CheckID }) => (operator === "==" ? CheckID === value : CheckID.includes(value)));
+}
+
 export function serveCatalog(agent: Agent, exchange: Exchange): void {
   const { servers } = agent;
   const { path, query, token, respond } = exchange;
-  const unknown = [...query.keys()].find((key) => !["stale", "consistent", "index", "wait"].includes(key));
+  const unknown = [...query.keys()].find((key) => !["stale", "consistent", "index", "wait", "filter"].includes(key));
   if (unknown !== undefined) throw new Error(`the model has no parameter ${unknown}`);
 
   const lacksLeader = (): boolean => query.has("consistent") && servers.state === "no leader";
@@ -34,7 +45,7 @@ export function serveCatalog(agent: Agent, exchange: Exchange): void {
     else if (!servers.tokens.has(token)) respond(403, "ACL not found");
     else {
       const headers = { "x-consul-index": `${servers.index}`, "x-consul-knownleader": `${servers.state === "leader"}` };
-      respond(200, read(servers, path), headers);
+      respond(200, applyFilter(read(servers, path), query.get("filter")), headers);
     }
   }
 
