@@ -84,8 +84,9 @@ class RepairableCloud extends FakeCloud {
       throw new NonRetryableError("the snapshot failed");
     }
     if (script !== "instance/apply.sh") return super.respond(name, command);
-    if (this.applyProblem !== undefined)
+    if (this.applyProblem !== undefined) {
       return { problem: this.applyProblem, ran: this.applyProblem !== assistantOfflineMessage };
+    }
 
     this.changes.push(`${args[1] ?? ""} ${name}`);
     this.instances[name] = {};
