@@ -12,6 +12,8 @@ import { withRejectionHandlers } from "../pulumi/error-reporting";
 import { createLog, runAfter, skipInRefresh } from "../lifecycle";
 import { resolveOutput } from "../pulumi/resolve-output";
 import { trackRevision } from "../pulumi/revision";
+import { getRun } from "../pulumi/run";
+import { logNow } from "../pulumi/sdk";
 import type { ContentsFolder } from "./folder";
 import { beforeChange } from "./hooks";
 
@@ -100,7 +102,12 @@ function previousRevision(old: Partial<Inputs>, { desired, folders }: ContentsSy
   return { items: folders.flatMap(({ legacy }) => legacy).filter((item) => declared.has(idOf(item))) };
 }
 
-function reportPreview(name: string, desired: DesiredState, previous: Revision, next: SecretValues): void {
+async function reportPreview(
+  name: string,
+  desired: DesiredState,
+  previous: Revision,
+  next: SecretValues,
+): Promise<void> {
   const secrets = {
     secretKeys: replaceUnknown(next.secretKeys),
     contentsSecrets: replaceUnknown(next.contentsSecrets),
@@ -109,7 +116,10 @@ function reportPreview(name: string, desired: DesiredState, previous: Revision, 
   if (changes.length + kept.length === 0) return;
 
   const diff = formatChanges(changes, [...secretsOf(previous), ...secretsOf(secrets)]);
-  void pulumi.log.info([`${name}: ${formatCounts(changes)}`, diff, ...formatKept(kept)].filter(Boolean).join("\n"));
+  const report = [`${name}: ${formatCounts(changes)}`, diff, ...formatKept(kept)].filter(Boolean).join("\n");
+  // A message in the SDK's queue is lost if one of the checks below ends the preview.
+  if (getRun().isMocked) void pulumi.log.info(report);
+  else await logNow("INFO", report);
 
   checkKeyNames(changes.filter(({ before }) => before === undefined));
   checkDeletions(
