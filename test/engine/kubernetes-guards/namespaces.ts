@@ -22,11 +22,8 @@ export function describeNamespaceGuard(stack: GuardedStack): void {
 }
 
 function defineUpgradeTests(stack: GuardedStack): void {
-  const settings = {
-    ...withApp("gone"),
-    ...withLogins("gone"),
-    monitoring: { namespace: "gone", manualUrl: "https://example.com" },
-  };
+  // Without monitoring, because the alert rules have changed since that release.
+  const settings = { ...withApp("gone"), ...withLogins("gone") };
 
   const listObjects = async () =>
     (await exportResources(stack.project))
@@ -62,7 +59,7 @@ function defineUpgradeTests(stack: GuardedStack): void {
     "the cache's address": { agents: { cache: { enabled: true } } },
     "the controller's Role": { agents: { controller: { enabled: true } } },
     "the stack's Spring properties": { springDiscovery: "heartbeat" },
-    "other alert rules": { monitoring: { namespace: "gone" } },
+    "alert rules": { monitoring: { namespace: "gone" } },
   };
   for (const [name, change] of Object.entries(writes)) {
     itInFullRun(`rejects an update that writes ${name} to it`, async () => {
