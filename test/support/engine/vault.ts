@@ -36,6 +36,8 @@ export async function startFakeVault(): Promise<Record<string, string>> {
       () => response.writeHead(400).end(),
     );
   });
+  // Node would close an idle connection after 5 s, and Pulumi does not retry a request that meets that.
+  server.keepAliveTimeout = 0;
   await once(server.listen(0, "127.0.0.1"), "listening");
 
   const { port } = server.address() as AddressInfo;
