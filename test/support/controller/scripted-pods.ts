@@ -1,12 +1,16 @@
 /** A real API server for the controller, whose nodes are the agents of a local cluster. The caller acts as their kubelet. */
 import * as k8s from "@kubernetes/client-node";
 import { equal } from "assert/strict";
+import { once } from "events";
+import type { IncomingMessage } from "http";
+import { Agent, request } from "https";
 import { join } from "path";
 import { programDir } from "../../../cli/project/paths";
 import { ports } from "../../../lib/consul/config/node-config";
 import { buildControllerRules } from "../../../lib/controller/rules";
 import { NamespaceConfig, readinessGate } from "../../../lib/controller/runtime/config";
 import type { ContainerObject } from "../../../lib/controller/runtime/pod-object";
+import { readResponse } from "../../../lib/kubernetes/api";
 import { eventually, listNodeNames } from "../harness/health";
 import { reservePrefix } from "../local/addresses";
 import type { TestCluster } from "../local/cluster";
@@ -28,13 +32,17 @@ const account = { name: "default", namespace: "default" };
 const image = "example:1";
 
 export class ScriptedPods {
-  private readonly core: k8s.CoreV1Api;
+  /** The client library opens a connection for each request. In a large rollout, the handshakes take seconds. */
+  private readonly agent: Agent;
 
   private constructor(
     private readonly kube: Kube,
     private readonly cluster: TestCluster,
   ) {
-    this.core = kube.kubeconfig.makeApiClient(k8s.CoreV1Api);
+    const { caData } = kube.kubeconfig.getCurrentCluster() ?? {};
+    const { certData, keyData } = kube.kubeconfig.getCurrentUser() ?? {};
+    const [ca, cert, key] = [caData, certData, keyData].map((data = "") => Buffer.from(data, "base64"));
+    this.agent = new Agent({ ca, cert, key, keepAlive: true, maxSockets: 8 });
   }
 
   /** test/system/controller.test.ts covers the controller's own Role, so here it gets every permission. */
@@ -64,7 +72,7 @@ export class ScriptedPods {
   }
 
   async startControllerFor(namespaces: readonly NamespaceConfig[], checkout = programDir): Promise<ControllerProcess> {
-    const { cluster, kube, core } = this;
+    const { cluster, kube } = this;
     const address = `${reservePrefix()}.1`;
     const name = `controller-${address.replaceAll(".", "-")}`;
     const config = { agentPods: { namespace: account.namespace }, agentPort: ports.http, namespaces };
@@ -72,8 +80,10 @@ export class ScriptedPods {
     const api = cluster.api(await cluster.waitForLeader());
     await api.put("acl/policy", { Name: name, Rules: buildControllerRules(namespaces).join("\n") });
     const { SecretID } = await api.put<{ SecretID: string }>("acl/token", { Policies: [{ Name: name }] });
-    const request = { ...account, body: { spec: { audiences: [] } } };
-    const { status } = await core.createNamespacedServiceAccountToken(request);
+    const tokenRequest = { ...account, body: { spec: { audiences: [] } } };
+    const { status } = await kube.kubeconfig
+      .makeApiClient(k8s.CoreV1Api)
+      .createNamespacedServiceAccountToken(tokenRequest);
     const { server = "", caData = "" } = kube.kubeconfig.getCurrentCluster() ?? {};
 
     const controller = new ControllerProcess({
@@ -108,28 +118,36 @@ export class ScriptedPods {
   }
 
   async isGateOpen({ name }: ScriptedPod): Promise<boolean> {
-    const pod = await this.core.readNamespacedPod({ name, namespace });
+    const pod = await this.request("GET", namespace, `/${name}`);
     return pod.status?.conditions?.find(({ type }) => type === readinessGate)?.status === "True";
   }
 
   /** The pod is terminating until `remove` is called. */
   async terminate({ name }: ScriptedPod): Promise<void> {
-    await this.core.deleteNamespacedPod({ name, namespace });
+    await this.request("DELETE", namespace, `/${name}`);
   }
 
   async remove(pod: ScriptedPod): Promise<void> {
     await this.report(pod, { hasExited: true });
-    await this.core.deleteNamespacedPod({ name: pod.name, namespace, gracePeriodSeconds: 0 });
+    await this.request("DELETE", namespace, `/${pod.name}?gracePeriodSeconds=0`);
   }
 
   /** A new namespace rejects pods until it has its service account. */
   private async createObject(metadata: { name: string; namespace: string }, spec: object): Promise<void> {
     const manifest = { apiVersion: "v1", kind: "Pod", metadata, spec };
-    await eventually("the pod is rejected", () => this.kube.objects.create(manifest));
+    await eventually("the pod is rejected", () => this.request("POST", metadata.namespace, "", manifest));
   }
 
   private async patchStatus(pod: { name: string; namespace: string }, status: object): Promise<void> {
-    const options = k8s.setHeaderOptions("Content-Type", k8s.PatchStrategy.StrategicMergePatch);
-    await this.core.patchNamespacedPodStatus({ ...pod, body: { status } }, options);
+    await this.request("PATCH", pod.namespace, `/${pod.name}/status`, { status });
+  }
+
+  private async request(method: string, podNamespace: string, path: string, body?: object): Promise<k8s.V1Pod> {
+    const url = `${this.kube.kubeconfig.getCurrentCluster()?.server}/api/v1/namespaces/${podNamespace}/pods${path}`;
+    const headers = { "Content-Type": method === "PATCH" ? k8s.PatchStrategy.StrategicMergePatch : "application/json" };
+
+    const sent = request(url, { method, headers, agent: this.agent }).end(body && JSON.stringify(body));
+    const [response] = (await once(sent, "response")) as [IncomingMessage];
+    return JSON.parse((await readResponse(response)).body) as k8s.V1Pod;
   }
 }
