@@ -1,7 +1,7 @@
 import { Command, parseView, probeQuorum } from "../consul/commands";
 import { getSamples, isConsulDown, ProbeResult } from "../consul/quorum";
 import { parseStoredUserData, StoredUserData } from "../instance/user-data";
-import { Host, runOnAnyHost, runOnHost } from "../transport/transport";
+import { Host, probeServers, runOnAnyHost, runOnHost } from "../transport/transport";
 import type { EcsUpdate, ServersUpdate } from "./update";
 
 /** The running servers that gate.skip does not list. If it lists them all, the running servers. */
@@ -37,8 +37,10 @@ export async function isServerDown(update: EcsUpdate, server: string): Promise<b
 
 /** False without a leader. */
 async function isRaftPeer(update: ServersUpdate, server: string): Promise<boolean> {
-  const views = await Promise.all((await listUsableHosts(update)).map((host) => probeHost(update, host)));
-  return views.flatMap(getSamples).some(({ raft }) => raft?.Servers.some(({ Node }) => Node === server));
+  const servers = await probeServers(update.transport, await listUsableHosts(update), {});
+  return servers
+    .flatMap(({ view }) => getSamples(view))
+    .some(({ raft }) => raft?.Servers.some(({ Node }) => Node === server));
 }
 
 export async function readStoredUserData({ cloud }: EcsUpdate, { id }: Host): Promise<StoredUserData | undefined> {
