@@ -92,8 +92,10 @@ function describeAbsentApps(apps: readonly App[], isInKubernetes: boolean): AppF
   if (apps.length === 0) return [];
 
   const lack = `no passing instance${isInKubernetes ? ", and no long-running workload with their token" : ""}`;
+  // A preset lets it register its name, also if it runs only as a CronJob.
+  const presetStep = apps.some(({ preset }) => preset !== undefined) ? " and replace its `preset` with `kv.read`" : "";
   const repair = isInKubernetes
-    ? `connect its pods (${connectPage}), or remove its \`services\` if it registers nothing`
+    ? `connect its pods (${connectPage}), or remove its \`services\`${presetStep} if it registers nothing`
     : `check its token and its log (${formatDocsPath("operations/vm-agents.md")})`;
 
   const message = `these applications have ${lack}: ${apps.map(({ name }) => name).join(", ")}`;

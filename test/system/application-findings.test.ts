@@ -18,6 +18,7 @@ import { useCluster } from "../support/local/cluster";
 import { useCleanups } from "../support/runner/cleanup";
 import { findToolOrSkip } from "../support/runner/tools";
 import { startControlPlane } from "../support/system/kube";
+import { buildRevision, installRolloutApi, withoutRolloutApi } from "./application-findings/argo";
 import { labelled, orders, StackChanges, Testbed, Workload } from "./application-findings/testbed";
 
 /** A change of the stack, of the workload, or of both. */
@@ -139,6 +140,13 @@ describe("a finding of status about an application", function () {
       { stack: withoutServices },
     );
 
+    itIsFixed(
+      "names one that has a preset and only a CronJob",
+      { stack: { apps: [spring] }, workload: { kind: "CronJob", variables: {} } },
+      /token: orders\. .* replace its `preset` with `kv.read` if it registers nothing/,
+      { stack: { apps: [{ name: "orders", namespace: "shop", kv: { read: ["config/orders/"] } }] } },
+    );
+
     const worker = { name: "worker", labels: { ...labelled, [roleLabel]: workerRole }, variables: {} };
     const onlyWorkers = /only workers have its token\. Connect the pods that register .* remove its `services`$/;
     itIsFixed("names one whose worker alone has kept the label", { workload: worker }, onlyWorkers, { workload: {} });
@@ -152,6 +160,32 @@ describe("a finding of status about an application", function () {
       );
 
       await recreate(job);
+      await testbed.expectNoFinding();
+    });
+
+    it("names a label on a CronJob", async () => {
+      const cronJob = { kind: "CronJob", variables: {}, ownLabels: labelled } as const;
+      await apply({ stack: withoutServices, workload: { ...cronJob, labels: {} } });
+      await testbed.expectFinding(/is on cronjobs\/orders, .* the CronJob's spec.jobTemplate.spec.template.metadata/);
+
+      await testbed.applyWorkload(cronJob);
+      await testbed.expectNoFinding();
+    });
+
+    it("names a label on an Argo Rollout, once its API is available again", async () => {
+      await installRolloutApi(testbed);
+      const workloadRef = { apiVersion: "apps/v1", kind: "Deployment", name: "base" };
+      const metadata = { name: "orders", namespace: "shop", labels: labelled };
+      const rollout = { apiVersion: "argoproj.io/v1alpha1", kind: "Rollout", metadata, spec: { workloadRef } };
+      await testbed.waitFor("Rollouts are not served", () => testbed.kube.apply([rollout]));
+      await apply({ stack: {}, workload: buildRevision("aaaaa", {}) });
+
+      await withoutRolloutApi(testbed, () => testbed.expectFinding(/labels of each Rollout: .* Try again once/));
+      await testbed.expectFinding(
+        /is on rollout.argoproj.io\/orders, .* spec.template.metadata.labels of the Deployment base$/,
+      );
+
+      await recreate(buildRevision("bbbbb", labelled));
       await testbed.expectNoFinding();
     });
 

@@ -35,7 +35,7 @@ export interface StackChanges {
 
 /** By default, the Deployment `shop/orders`, with one pod that has the label and registers. */
 export interface Workload {
-  readonly kind?: "Deployment" | "StatefulSet" | "Job" | "Pod";
+  readonly kind?: "Deployment" | "ReplicaSet" | "StatefulSet" | "Job" | "CronJob" | "Pod";
   readonly name?: string;
   readonly namespace?: string;
   readonly replicas?: number;
@@ -146,6 +146,12 @@ export class Testbed {
     const { namespace = "", name } = manifest.metadata;
     this.workloads.set(`${namespace}/${name}`, manifest);
     await this.kube.apply([manifest]);
+
+    // After a missed schedule, a Job starts at once.
+    if (manifest.kind === "CronJob") {
+      const status = { lastScheduleTime: new Date(Date.now() - 2 * 3_600_000) };
+      await this.api("PATCH", `/apis/batch/v1/namespaces/${namespace}/cronjobs/${name}/status`, { status });
+    }
   }
 
   /** Deletes each pod, and waits until its workload has replaced it. */
@@ -309,9 +315,10 @@ function buildWorkload(workload: Workload): Manifest {
   if (kind === "Pod") {
     return { apiVersion: "v1", kind, metadata: { ...metadata, ...template.metadata }, spec: template.spec };
   }
-  if (kind === "Job") {
-    const once = { ...template, spec: { ...template.spec, restartPolicy: "Never" } };
-    return { apiVersion: "batch/v1", kind, metadata, spec: { template: once } };
+  if (kind === "Job" || kind === "CronJob") {
+    const job = { template: { ...template, spec: { ...template.spec, restartPolicy: "Never" } } };
+    const cronJob = { schedule: "@hourly", concurrencyPolicy: "Forbid", jobTemplate: { spec: job } };
+    return { apiVersion: "batch/v1", kind, metadata, spec: kind === "Job" ? job : cronJob };
   }
   return {
     apiVersion: "apps/v1",
