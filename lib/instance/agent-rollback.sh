@@ -1,12 +1,23 @@
 #!/bin/sh
 # shellcheck disable=SC2154 # agent-backup.sh sets `state`.
-# Brings back the agent that the user data replaced. agent.sh copies this script into that agent's backup.
+# Brings back the agent that the user data replaced, or was replacing. agent.sh copies this script into each backup.
 set -eu
 # @include instance/agent-backup.sh
+# @include instance/agent-pending.sh
+log() { echo "consul-agent: $*"; }
+
 backup=$(dirname "$0")
 if [ ! -e "$backup/paths" ]; then
-  echo "consul-agent: $backup is not a backup. Run: sh $state/previous-agent/rollback.sh" >&2
+  log "$backup is not a backup. Run: sh $state/previous-agent/rollback.sh" >&2
   exit 1
+fi
+
+# The watchdog holds the lock.
+if [ "$backup" = "$pending" ]; then
+  restore_and_restart
+  end_change
+  log "rolled back an interrupted update"
+  exit
 fi
 
 exec 9>/run/consul.lock
@@ -21,7 +32,7 @@ read_boothooks | sha256sum >>"$state/superseded"
 
 if systemctl cat consul.service >/dev/null 2>&1; then
   printf %s "$dependents" | start_with_dependents
-  echo "consul-agent: restored and started the previous agent"
+  log "restored and started the previous agent"
 else
-  echo "consul-agent: restored the previous agent's files. It had no consul.service, so start it yourself"
+  log "restored the previous agent's files. It had no consul.service, so start it yourself"
 fi

@@ -8,13 +8,12 @@
 # @include instance/agent-backup.sh
 # @include instance/agent-checks.sh
 # @include instance/agent-dns.sh
+# @include instance/agent-pending.sh
 # @include instance/agent-takeover.sh
 unit_dir=/etc/systemd/system
 enabled_dir=$unit_dir/multi-user.target.wants
 command_link=/usr/local/bin/consul
 boot_guard="$unit_dir/consul-save-config.service $unit_dir/consul-restore-config.service"
-# The backup of a change that is in progress.
-pending=$state/pending
 
 # Nobody sees the output at boot, or after an SSH connection is lost.
 log() {
@@ -77,6 +76,8 @@ begin_change() {
   list_affected_paths | save_files "$pending.new" "$etc" "$data"
   [ -z "$was_running" ] || list_dependent_units >"$pending.new/units"
   cp "$stage$lib/agent-rollback.sh" "$pending.new/rollback.sh"
+  # Early in a boot, this is a boothook, which runs again at the next one.
+  is_early_boot || start_watchdog
   finish_backup "$pending"
 }
 
@@ -88,22 +89,14 @@ commit_change() {
     mv -T --backup=numbered "$pending" "$state/previous-agent"
     log "replaced the previous agent. To go back, run: sh $state/previous-agent/rollback.sh"
   fi
-  discard_backup "$pending"
+  end_change
 }
 
 roll_back_pending_change() {
   [ -e "$pending" ] || return 0
 
-  if is_early_boot; then
-    restore_files "$pending"
-  else
-    systemctl stop consul.service 2>/dev/null || :
-    restore_files "$pending"
-    [ ! -e "$pending/units" ] || start_with_dependents <"$pending/units" ||
-      log "the previous agent does not start either: see journalctl -u consul" >&2
-    restart_resolved
-  fi
-  discard_backup "$pending"
+  if is_early_boot; then restore_files "$pending"; else restore_and_restart; fi
+  end_change
   log "rolled back to the previous configuration" >&2
 }
 
@@ -201,7 +194,7 @@ main() {
   [ -z "$etc_permissions" ] || echo "$etc_permissions $etc" | restore_permissions
   [ ! -e /etc/consul.management-token ] || fail "this machine is a Consul server; nothing was changed"
 
-  # An earlier run was killed.
+  # An earlier run was killed, and this one has the lock before the watchdog.
   roll_back_pending_change
   trap '' HUP PIPE
   trap 'exit 1' INT TERM

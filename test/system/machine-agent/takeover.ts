@@ -93,6 +93,27 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
       await vm.waitUntil("systemctl is-active orders");
     }
 
+    /** Runs the user data until it has called `systemctl VERB consul.service`, and then sends it the signal. */
+    async function interrupt(config: AgentInstanceConfig, verb: string, signal = "KILL"): Promise<void> {
+      const wrapper = `systemctl() {
+        command systemctl "$@" || return
+        [ "$*" != "${verb} consul.service" ] || { touch /run/interrupted; kill -${signal} $$; }
+      }\n`;
+      await writeFiles(vm, { "/root/interrupted.sh": wrapper + renderAgentUserData(config) });
+      await vm.run("rm -f /run/interrupted; systemd-run --collect sh /root/interrupted.sh");
+      await vm.waitUntil("test -e /run/interrupted", 120);
+    }
+
+    async function assertRestored(files: string): Promise<void> {
+      await vm.waitUntil("test ! -e /etc/systemd/system/consul-rollback.service", 120);
+      equal(await vm.run(describeFiles), files);
+      deepEqual(await listServices(vm), services);
+      await vm.waitUntil("systemctl is-active orders");
+      await vm.waitUntil(
+        "journalctl -b -t consul-agent | tail -n 1 | grep 'rolled back an interrupted update'",
+      );
+    }
+
     before(async () => {
       ({ agent } = getTestbed());
       vm = await getTestbed().network.createMachine({ name: "db-1", address: "10.16.8.7" });
@@ -131,6 +152,12 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
       await vm.waitUntil(`curl -sSf ${api}/catalog/node/db-1 | grep orders | grep -v redis`);
     });
 
+    it("brings it back if the script is killed after stopping it", async () => {
+      await interrupt(agent, "stop");
+
+      await assertRestored(originalFiles);
+    });
+
     it("takes over its node and its services, and keeps a copy of its configuration", async () => {
       const { server, token } = getTestbed();
       const config = await vm.run("cat /etc/consul.d/consul.hcl");
@@ -166,11 +193,20 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
       });
     }
 
-    itInFullRun("completes an update that was killed before it restarted the agent", async () => {
+    itInFullRun("rolls back an update at the boot after a power loss", async () => {
+      const before = await vm.run(describeFiles);
+      await interrupt(getCrashingAgent(), "restart", "STOP");
+
+      await vm.powerOff();
+      await vm.boot();
+
+      await assertRestored(before);
+    });
+
+    itInFullRun("completes an update that is run again right after it was killed", async () => {
       const update = withConfig(agent, { logLevel: "warn" });
       const pid = await vm.run(readPid);
-      const killAtRestart = 'systemctl() { [ "$1" != restart ] || kill -KILL $$; command systemctl "$@"; }\n';
-      await vm.run("! sh -s", { input: killAtRestart + renderAgentUserData(update) });
+      await interrupt(update, "restart");
 
       match(await applyUserData(vm, update), /joined, after changes to \/etc\/consul\.d\/consul\.json/);
 
