@@ -11,7 +11,7 @@ import { createTempDir } from "../support/runner/temp-dir";
 import { useCleanups } from "../support/runner/cleanup";
 import { disableAddOns, editConfigBlock } from "../support/program/edit";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
-import { Manifest } from "../support/system/kube-objects";
+import { Manifest, monitoringCrds } from "../support/system/kube-objects";
 
 type CheckedStack = Parameters<typeof checkKubernetes>[0];
 const rbac = "rbac.authorization.k8s.io";
@@ -39,13 +39,6 @@ function createProjectForTestNodes(): string {
 function build(apiVersion: string, kind: string, path: string, fields: object = {}, labels = {}): Manifest {
   const [name = "", namespace] = path.split("/").reverse();
   return { apiVersion, kind, metadata: { name, namespace, labels }, ...fields };
-}
-
-function buildCrd(kind: string): Manifest {
-  const plural = `${kind.toLowerCase()}s`;
-  const versions = [{ name: "v1", served: true, storage: true, schema: { openAPIV3Schema: { type: "object" } } }];
-  const spec = { group: "monitoring.coreos.com", scope: "Namespaced", names: { kind, plural }, versions };
-  return build("apiextensions.k8s.io/v1", "CustomResourceDefinition", `${plural}.${spec.group}`, { spec });
 }
 
 /** On the host network. */
@@ -143,7 +136,7 @@ describe("doctor's Kubernetes checks, on a real API server", function () {
     await kube.apply([
       build("v1", "Namespace", "consul", {}, { "pod-security.kubernetes.io/enforce": "privileged" }),
       ...["shop", "web", "monitoring"].map((name) => build("v1", "Namespace", name)),
-      ...["PodMonitor", "ServiceMonitor", "PrometheusRule"].map(buildCrd),
+      ...monitoringCrds,
       build("v1", "ConfigMap", "kube-system/coredns-custom"),
       build("v1", "ConfigMap", "kube-system/coredns", { data: { Corefile: ".:53 {\n}\nimport custom/*.server\n" } }),
       build("v1", "Service", "consul/consul-dns", { spec: { clusterIP: "172.21.10.53", ports: [{ port: 53 }] } }),

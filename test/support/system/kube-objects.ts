@@ -18,6 +18,24 @@ export function isKubernetesObject({ type, custom }: RegisteredResource): boolea
   return custom && type.startsWith("kubernetes:");
 }
 
+/** A CustomResourceDefinition that accepts any fields. */
+export function buildCrd(group: string, version: string, kind: string): Manifest {
+  const plural = `${kind.toLowerCase()}s`;
+  const schema = { openAPIV3Schema: { type: "object", "x-kubernetes-preserve-unknown-fields": true } };
+  const versions = [{ name: version, served: true, storage: true, schema }];
+
+  return {
+    apiVersion: "apiextensions.k8s.io/v1",
+    kind: "CustomResourceDefinition",
+    metadata: { name: `${plural}.${group}` },
+    spec: { group, scope: "Namespaced", names: { kind, plural }, versions },
+  };
+}
+
+export const monitoringCrds = ["PodMonitor", "ServiceMonitor", "PrometheusRule"].map((kind) =>
+  buildCrd("monitoring.coreos.com", "v1", kind),
+);
+
 const zones = ["cn-hangzhou-h", "cn-hangzhou-i", "cn-hangzhou-j"] as const;
 
 /** Eleven ECS nodes in three zones, as ACK names and labels them. */

@@ -1,4 +1,5 @@
 // Argo Rollouts without its controller: the API, and the ReplicaSet that the controller creates for each revision.
+import { buildCrd } from "../../support/system/kube-objects";
 import type { Testbed, Workload } from "./testbed";
 
 const group = "argoproj.io";
@@ -6,15 +7,7 @@ const version = "v1alpha1";
 const apiServicePath = `/apis/apiregistration.k8s.io/v1/apiservices/${version}.${group}`;
 
 export async function installRolloutApi({ kube }: Testbed): Promise<void> {
-  const schema = { openAPIV3Schema: { type: "object", "x-kubernetes-preserve-unknown-fields": true } };
-  const spec = {
-    group,
-    scope: "Namespaced",
-    names: { kind: "Rollout", plural: "rollouts" },
-    versions: [{ name: version, served: true, storage: true, schema }],
-  };
-  const metadata = { name: `rollouts.${group}` };
-  await kube.apply([{ apiVersion: "apiextensions.k8s.io/v1", kind: "CustomResourceDefinition", metadata, spec }]);
+  await kube.apply([buildCrd(group, version, "Rollout")]);
 }
 
 /** Routes the API to a Service that does not exist. The API server recreates the original route. */
