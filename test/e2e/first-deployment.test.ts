@@ -1,6 +1,6 @@
 import type { V1Job } from "@kubernetes/client-node";
 import assert from "assert/strict";
-import { readFileSync } from "fs";
+import { readFileSync, writeFileSync } from "fs";
 import { dirname, join } from "path";
 import { gunzipSync } from "zlib";
 import { parse } from "yaml";
@@ -35,7 +35,9 @@ import {
 } from "../support/e2e/verify";
 import { appNamespace, createAppNamespace } from "../support/e2e/workload";
 import { isFullRun, itInFullRun } from "../support/runner/scope";
+import { checkThreeHealthyVoters } from "../support/system/prod-servers";
 import { addImageProxy } from "../support/system/image-proxy";
+import { monitoringCrds } from "../support/system/kube-objects";
 import { mirrorAddress, startWebhookReceiver } from "../support/system/machine-services";
 
 const stack = "prod";
@@ -263,6 +265,34 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
 
     await recordSnapshot("now");
     for (const server of stacks.region.machines) await server.run("systemctl start consul-snapshot.timer");
+  });
+
+  itInFullRun("applies and reverts a change of the agents and of monitoring, and no server restarts", async () => {
+    const onServers = (command: string) => Promise.all(stacks.region.machines.map((server) => server.run(command)));
+    const readInvocation = "systemctl show --value -p InvocationID consul";
+    const readReconnectTimeouts = async () => (await runConsul("members -detailed")).match(/rc_tm=\w+/g)?.join();
+    const countMonitors = async () => (await kubectl("get", "podmonitors", "--output=name")).match(/^./gm)?.length ?? 0;
+
+    const file = join(stacks.workDir, `Pulumi.${stack}.yaml`);
+    const original = readFileSync(file, "utf8");
+    const { config } = parse(original) as { config: Record<string, object> };
+    const invocations = await onServers(readInvocation);
+    await cluster.kubectl.apply(...monitoringCrds);
+
+    const agents = { ...config["consul:agents"], reconnectTimeout: "20m" };
+    stacks.configure(stack, { "consul:agents": agents, "consul:monitoring": {} });
+    await stacks.up(stack);
+    assert.match((await readReconnectTimeouts()) ?? "", /^(rc_tm=20m0s,?)+$/);
+    assert.notEqual(await countMonitors(), 0);
+
+    writeFileSync(file, original);
+    await stacks.up(stack);
+    assert.match((await readReconnectTimeouts()) ?? "", /^(rc_tm=15m0s,?)+$/);
+    assert.equal(await countMonitors(), 0);
+
+    assert.deepEqual(await onServers(readInvocation), invocations);
+    await onServers(checkThreeHealthyVoters);
+    await stacks.pulumi(`preview -s ${stack} --expect-no-changes`);
   });
 
   itInFullRun("names a rejected registry login, although the nodes have the images", async () => {

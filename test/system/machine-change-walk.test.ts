@@ -1,6 +1,7 @@
 // The rows of the table in docs/operations/change-and-upgrade.md, with the real engine, booted servers and the
-// protection of prod. Each test can run by itself. Agents and monitoring need Kubernetes nodes (e2e/day-two), and a
-// migration needs legacy servers (local/migration).
+// protection of prod. Each test can run by itself. Agents and monitoring need Kubernetes nodes
+// (e2e/first-deployment). The other steps of a migration need legacy servers (local/migration), and only a guest with its
+// own kernel can grow a mounted file system (system/virtual-machine).
 import { deepEqual, equal, match, notEqual } from "assert/strict";
 import { readFileSync, writeFileSync } from "fs";
 import { serverPlacements } from "../support/e2e/cluster";
@@ -38,6 +39,7 @@ const revertibleChanges: Readonly<Record<string, readonly [Effect, Change]>> = {
       "servers.extraConfig.gossip_lan.probe_timeout": "600ms",
     },
   ],
+  "the last step of a migration": ["restarts Consul", { migration: { acl: "allow", tls: "use" } }],
   "the log level, the mirror, snapshots and reloadable configuration": [
     "keeps running",
     {

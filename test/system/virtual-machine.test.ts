@@ -1,6 +1,6 @@
 import { deepEqual, doesNotMatch, equal, match, ok } from "assert/strict";
 import { sendTestAlert } from "../../lib/alerts/alerts";
-import { Command, renderInstanceCommand } from "../../lib/consul/commands";
+import { Command, growFileSystem, renderInstanceCommand } from "../../lib/consul/commands";
 import { applyUserData } from "../../lib/instance/user-data-upload";
 import { useCleanups } from "../support/runner/cleanup";
 import { useTempDir } from "../support/runner/temp-dir";
@@ -95,5 +95,20 @@ describe("a server on its own kernel, beside two in containers", function () {
     match(await vm.run("findmnt -no SOURCE /opt/consul"), /^\/dev\/vd/);
     equal(await vm.run("cat /opt/consul/data/node-id"), nodeId);
     equal(await runCommand(sendTestAlert), "sent\n");
+  });
+
+  it("grows a full file system after its disk is enlarged, without restarting Consul", async () => {
+    const readPid = "systemctl show --value -p MainPID consul";
+    const readFreeMiB = async () => Number(await vm.run("df -m --output=avail /opt/consul | tail -n 1"));
+    const pid = await vm.run(readPid);
+    await vm.run(`fallocate -l ${await readFreeMiB()}M /opt/consul/filler`);
+    ok((await readFreeMiB()) <= 1);
+
+    await vm.growDisk(3);
+    await runCommand(growFileSystem(3));
+
+    ok((await readFreeMiB()) > 800);
+    equal(await vm.run(readPid), pid);
+    await expectHealthyVoter();
   });
 });

@@ -25,12 +25,15 @@ export interface VirtualMachine extends Shell {
   boot(driver?: DiskDriver): Promise<void>;
   /** Hot-plugs a new data disk. The hypervisor encrypts it, so its unwritten blocks read as noise. */
   attachDisk(driver: DiskDriver): Promise<void>;
+  /** Like ResizeDisk with `type: online`. */
+  growDisk(sizeGiB: number): Promise<void>;
   /** Loses what the guest has not synced. */
   powerOff(): Promise<void>;
 }
 
 const qemu = "qemu-system-x86_64";
 const diskKey = ["--object", "secret,id=key,data=example"];
+const handshake = { execute: "qmp_capabilities" };
 const bootTimeoutMs = 30 * 60_000;
 
 const kernelArgs = [
@@ -179,9 +182,13 @@ export async function createVirtualMachine(
     // This fails if the calibration of its key derivation is shorter than a clock tick.
     await eventually("cannot create the disk", () => run("qemu-img", ["create", "-q", ...format, file.filename, "2G"]));
 
-    const handshake = { execute: "qmp_capabilities" };
     await request(path("monitor"), handshake, { execute: "blockdev-add", arguments: dataDisk });
     await request(path("monitor"), handshake, { execute: "device_add", arguments: describeDevice(driver) });
+  }
+
+  async function growDisk(sizeGiB: number): Promise<void> {
+    const resize = { "node-name": dataDisk["node-name"], size: sizeGiB * 2 ** 30 };
+    await request(path("monitor"), handshake, { execute: "block_resize", arguments: resize });
   }
 
   async function powerOff(): Promise<void> {
@@ -189,5 +196,5 @@ export async function createVirtualMachine(
   }
 
   defer(powerOff);
-  return { ...shell, boot, attachDisk, powerOff };
+  return { ...shell, boot, attachDisk, growDisk, powerOff };
 }
