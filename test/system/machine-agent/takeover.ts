@@ -109,9 +109,7 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
       equal(await vm.run(describeFiles), files);
       deepEqual(await listServices(vm), services);
       await vm.waitUntil("systemctl is-active orders");
-      await vm.waitUntil(
-        "journalctl -b -t consul-agent | tail -n 1 | grep 'rolled back an interrupted update'",
-      );
+      await vm.waitUntil("journalctl -b -t consul-agent | tail -n 1 | grep 'rolled back an interrupted update'");
     }
 
     before(async () => {
