@@ -73,7 +73,7 @@ const table = {
   "system/agent-rollout-large": { tier: "full", needs: ["kubernetes"], alone: true },
   "system/machine-change-walk": { tier: "release", needs: ["machines", "pulumi"] },
   "system/machine-day-two": { tier: "release", needs: ["machines", "pulumi"] },
-  "system/virtual-machine": { tier: "release", needs: ["machines", "qemu"] },
+  "system/virtual-machine": { tier: "release", needs: ["machines", "qemu"], alone: true },
   "system/alert-timelines": { tier: "full", needs: ["packaged-promtool"] },
   "system/machine-monitoring": { tier: "release", needs: ["machines"] },
   "system/machine-changes": { tier: "release", needs: ["machines"] },
