@@ -15,6 +15,9 @@ import { createVirtualMachine, findVirtualMachineSkipReason, VirtualMachine } fr
 /** Generous, because emulation is slow. */
 const waitSeconds = 1200;
 
+/** An update allows 90 s for the ACLs. An emulated guest can need longer, because each request starts several processes. */
+const patientTimeout = `#!/bin/sh\nshift\nexec /usr/bin/timeout ${waitSeconds} "$@"\n`;
+
 describe("a server on its own kernel, beside two in containers", function () {
   this.timeout("60m").bail(true);
   const servers = new BootedServers();
@@ -23,7 +26,8 @@ describe("a server on its own kernel, beside two in containers", function () {
   const peers: Machine[] = [];
   let vm: VirtualMachine;
 
-  const runCommand = (command: Command): Promise<string> => vm.run("sh", { input: renderInstanceCommand(command) });
+  const runCommand = (command: Command): Promise<string> =>
+    vm.run("sh", { input: renderInstanceCommand(command), timeout: waitSeconds });
 
   async function expectHealthyVoter(): Promise<void> {
     // A peer first, because polling would slow an emulated boot.
@@ -83,6 +87,7 @@ describe("a server on its own kernel, beside two in containers", function () {
     servers.config["consul:logLevel"] = "debug";
     const [userData] = collectUserData((await servers.render()).servers).values();
     ok(userData);
+    await vm.run("cat >/usr/local/bin/timeout; chmod 755 /usr/local/bin/timeout", { input: patientTimeout });
 
     // The metadata service keeps the earlier user data, which ECS allows.
     const result = await applyUserData(async (command) => ({ output: await runCommand(command) }), userData, "reload");
