@@ -1,7 +1,7 @@
 // The rows of the table in docs/operations/change-and-upgrade.md, with the real engine, booted servers and the
 // protection of prod. Each test can run by itself. Agents and monitoring need Kubernetes nodes
-// (e2e/first-deployment). The other steps of a migration need legacy servers (local/migration), and only a guest with its
-// own kernel can grow a mounted file system (system/virtual-machine).
+// (e2e/first-deployment). The other steps of a migration need legacy servers (local/migration). Growing a mounted
+// file system needs CAP_SYS_RESOURCE (system/disk) or a guest with its own kernel (system/virtual-machine).
 import { deepEqual, equal, match, notEqual } from "assert/strict";
 import { readFileSync, writeFileSync } from "fs";
 import { serverPlacements } from "../support/e2e/cluster";
