@@ -126,13 +126,14 @@ export class DevStack {
 
   /** Runs `work` while the Consul processes of a component on these nodes hang. */
   async whilePaused(component: Component, nodes: readonly KubeNode[], work: () => Promise<void>): Promise<void> {
-    const pattern = `^consul agent .*-node=${component === "server" ? "consul-server" : "node"}-`;
+    const getPattern = ({ name }: KubeNode) =>
+      `^consul agent .*-node=${component === "server" ? "consul-server-" : name}`;
     try {
-      for (const node of nodes) await node.run(`pkill -STOP -f '${pattern}'`);
+      for (const node of nodes) await node.run(`pkill -STOP -f '${getPattern(node)}'`);
       await work();
     } finally {
       // The kubelet may have killed one.
-      for (const node of nodes) await node.run(`pkill -CONT -f '${pattern}' || :`);
+      for (const node of nodes) await node.run(`pkill -CONT -f '${getPattern(node)}' || :`);
     }
   }
 
