@@ -1,9 +1,24 @@
 import { equal, match, notEqual } from "assert/strict";
+import { renderInstanceCommand } from "../../../lib/consul/commands";
 import { eventually } from "../../support/harness/health";
 import { region } from "../../support/e2e/account";
 import { killCliAt, startCli } from "../../support/local/local-project";
+import { Machine } from "../../support/system/machine";
+import { checkThreeHealthyVoters } from "../../support/system/prod-servers";
 import { assertNoWriteLost } from "../../support/system/write-load";
 import { DeployedServers } from "./deployed-servers";
+
+const raftLog = "/opt/consul/data/raft/raft.db";
+const dropIns = "/run/systemd/system/consul.service.d";
+
+const probe = (server: Machine): Promise<string> =>
+  server.run("sh", { input: renderInstanceCommand([{ script: "instance/quorum.sh", args: ["1", "0"] }]) });
+
+async function causeRestartLoop(server: Machine): Promise<void> {
+  await server.run(`systemctl stop consul && yes corrupt | head -c 65536 >${raftLog}`);
+  await server.run("systemctl start --no-block consul");
+  await eventually("no restart loop", async () => match(await probe(server), /"crash-loop".*invalid database/), 300);
+}
 
 export function defineServerTests(servers: DeployedServers): void {
   const { consul, getServer } = servers;
@@ -23,10 +38,26 @@ export function defineServerTests(servers: DeployedServers): void {
     notEqual(await readPid(), pid);
   });
 
+  it("does not take a repaired server for one in a restart loop while it starts", async () => {
+    const server = getServer("consul-2");
+    await server.run(`systemctl stop consul && cp -p ${raftLog} /root/raft.db`);
+    await causeRestartLoop(server);
+
+    // The drop-in holds the start, so that the probe falls into it.
+    await server.run(`systemctl stop consul && cp /root/raft.db ${raftLog} && mkdir -p ${dropIns}
+      printf '[Service]\\nExecStartPre=sh -c "until [ -e /run/go ]; do sleep 1; done"\\n' >${dropIns}/wait.conf
+      systemctl daemon-reload && systemctl start --no-block consul`);
+    await server.waitUntil("systemctl show -P SubState consul | grep -x start-pre");
+    const sample = await probe(server);
+    await server.run(`rm -r ${dropIns} && touch /run/go && systemctl daemon-reload`);
+
+    match(sample, /"unit":"start-pre","error":""/);
+    await server.waitUntil(checkThreeHealthyVoters, 300);
+  });
+
   it("replaces a server that is in a restart loop, and keeps its corrupt data", async () => {
     const server = getServer("consul-2");
-    await server.run("systemctl stop consul && yes corrupt | head -c 65536 >/opt/consul/data/raft/raft.db");
-    await server.exec("systemctl start --no-block consul");
+    await causeRestartLoop(server);
 
     await killCliAt(servers.project, /Step 3 of 3/, "server", "replace", "consul-2", "--yes");
     await runCli("server", "replace", "consul-2");
