@@ -15,6 +15,8 @@ import {
   writeFiles,
 } from "./testbed";
 
+type Moment = `${"before" | "after"} ${"stop" | "restart"}`;
+
 const services = ["exporter", "mysql", "orders"];
 const readPid = "systemctl show -P MainPID consul";
 const describeFiles = `find /etc/consul.d /etc/systemd/system /usr/local/bin -printf '%p %m %u %g %l\\n' | sort
@@ -93,12 +95,10 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
       await vm.waitUntil("systemctl is-active orders");
     }
 
-    /** Runs the user data until it has called `systemctl VERB consul.service`, and then sends it the signal. */
-    async function interrupt(config: AgentInstanceConfig, verb: string, signal = "KILL"): Promise<void> {
-      const wrapper = `systemctl() {
-        command systemctl "$@" || return
-        [ "$*" != "${verb} consul.service" ] || { touch /run/interrupted; kill -${signal} $$; }
-      }\n`;
+    /** Runs the user data, and sends it the signal before or after it calls `systemctl VERB consul.service`. */
+    async function interrupt(config: AgentInstanceConfig, moment: Moment, signal = "KILL"): Promise<void> {
+      const wrapper = `reach() { [ "$*" != "${moment} consul.service" ] || { touch /run/interrupted; kill -${signal} $$; }; }
+        systemctl() { reach before "$@"; command systemctl "$@" || return; reach after "$@"; }\n`;
       await writeFiles(vm, { "/root/interrupted.sh": wrapper + renderAgentUserData(config) });
       await vm.run("rm -f /run/interrupted; systemd-run --collect sh /root/interrupted.sh");
       await vm.waitUntil("test -e /run/interrupted", 120);
@@ -151,7 +151,7 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
     });
 
     it("brings it back if the script is killed after stopping it", async () => {
-      await interrupt(agent, "stop");
+      await interrupt(agent, "after stop");
 
       await assertRestored(originalFiles);
     });
@@ -193,7 +193,7 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
 
     itInFullRun("rolls back an update at the boot after a power loss", async () => {
       const before = await vm.run(describeFiles);
-      await interrupt(getCrashingAgent(), "restart", "STOP");
+      await interrupt(getCrashingAgent(), "after restart", "STOP");
 
       await vm.powerOff();
       await vm.boot();
@@ -201,15 +201,22 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
       await assertRestored(before);
     });
 
-    itInFullRun("completes an update that is run again right after it was killed", async () => {
-      const update = withConfig(agent, { logLevel: "warn" });
-      const pid = await vm.run(readPid);
-      await interrupt(update, "restart");
+    const killedUpdates = [
+      ["before restart", "warn"],
+      ["after restart", "error"],
+    ] as const;
+    for (const [moment, logLevel] of killedUpdates) {
+      itInFullRun(`completes an update that is run again right after it was killed: ${moment}`, async () => {
+        const update = withConfig(agent, { logLevel });
+        await interrupt(update, moment);
+        const pid = await vm.run(readPid);
 
-      match(await applyUserData(vm, update), /joined, after changes to \/etc\/consul\.d\/consul\.json/);
+        match(await applyUserData(vm, update), /joined, after changes to \/etc\/consul\.d\/consul\.json/);
 
-      notEqual(await vm.run(readPid), pid);
-    });
+        notEqual(await vm.run(readPid), pid);
+        match(await vm.run("cat /etc/consul.d/consul.json"), new RegExp(`"log_level": ?"${logLevel}"`, "i"));
+      });
+    }
 
     itInFullRun("keeps the services after a reboot", async () => {
       await reboot(vm);
