@@ -409,10 +409,19 @@ describe("the controller, with a real API server and Consul", function () {
       return pod;
     }
 
+    /** A ReplicaSet would replace a deleted pod with one that never gets an address, and holds back deregistrations. */
+    async function deleteDeployment(): Promise<void> {
+      const apps = kube.kubeconfig.makeApiClient(k8s.AppsV1Api);
+      await kube.objects.delete(deployment);
+      await eventually("a ReplicaSet remains", async () =>
+        assert.deepEqual((await apps.listNamespacedReplicaSet({ namespace })).items, []),
+      );
+    }
+
     const old = await release("1", true);
     await old.setCondition("Ready", "True");
     const next = await release("2", false);
-    deferInTest(() => kube.objects.delete(deployment));
+    deferInTest(deleteDeployment);
     await next.expectChecks(["readiness critical"]);
 
     await next.setReady(true);
