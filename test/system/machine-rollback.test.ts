@@ -1,7 +1,7 @@
 import * as pulumi from "@pulumi/pulumi";
 import { deepEqual, equal, match, notEqual, ok } from "assert/strict";
 import { readFileSync } from "fs";
-import { renderInstanceCommand } from "../../lib/consul/commands";
+import { probeQuorum, renderInstanceCommand } from "../../lib/consul/commands";
 import { supportsLeadershipTransfer } from "../../lib/consul/versions/releases";
 import { resolveTestedConsul, testedVersion } from "../support/runner/consul-binary";
 import { findCommand, readRunbook, RunbookCommand, toScript } from "../support/docs/runbook";
@@ -220,7 +220,7 @@ describe("migration rollback under systemd", function () {
     await follower.run("systemctl restart consul-grow consul-acl consul");
 
     await assertStaysStopped(follower);
-    const probe = renderInstanceCommand([{ script: "instance/quorum.sh", args: ["1", "0"] }]);
+    const probe = renderInstanceCommand(probeQuorum(1));
     match(await follower.run("sh", { input: probe }), /"unit":"left"/);
   });
 

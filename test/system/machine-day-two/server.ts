@@ -1,5 +1,5 @@
 import { equal, match, notEqual } from "assert/strict";
-import { renderInstanceCommand } from "../../../lib/consul/commands";
+import { probeQuorum, renderInstanceCommand } from "../../../lib/consul/commands";
 import { eventually } from "../../support/harness/health";
 import { region } from "../../support/e2e/account";
 import { killCliAt, startCli } from "../../support/local/local-project";
@@ -11,8 +11,7 @@ import { DeployedServers } from "./deployed-servers";
 const raftLog = "/opt/consul/data/raft/raft.db";
 const dropIns = "/run/systemd/system/consul.service.d";
 
-const probe = (server: Machine): Promise<string> =>
-  server.run("sh", { input: renderInstanceCommand([{ script: "instance/quorum.sh", args: ["1", "0"] }]) });
+const probe = (server: Machine): Promise<string> => server.run("sh", { input: renderInstanceCommand(probeQuorum(1)) });
 
 async function causeRestartLoop(server: Machine): Promise<void> {
   await server.run(`systemctl stop consul && yes corrupt | head -c 65536 >${raftLog}`);
