@@ -112,6 +112,12 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
       await vm.waitUntil("journalctl -b -t consul-agent | tail -n 1 | grep 'rolled back an interrupted update'");
     }
 
+    async function getRunningLogLevel(): Promise<string> {
+      const self = await vm.run(`curl -sSf -H 'X-Consul-Token: ${getTestbed().token}' ${api}/agent/self`);
+      const { DebugConfig } = JSON.parse(self) as { DebugConfig: { Logging: { LogLevel: string } } };
+      return DebugConfig.Logging.LogLevel.toLowerCase();
+    }
+
     before(async () => {
       ({ agent } = getTestbed());
       vm = await getTestbed().network.createMachine({ name: "db-1", address: "10.16.8.7" });
@@ -209,11 +215,10 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
       itInFullRun(`completes an update that is run again right after it was killed: ${moment}`, async () => {
         const update = withConfig(agent, { logLevel });
         await interrupt(update, moment);
-        const pid = await vm.run(readPid);
 
         match(await applyUserData(vm, update), /joined, after changes to \/etc\/consul\.d\/consul\.json/);
 
-        notEqual(await vm.run(readPid), pid);
+        equal(await getRunningLogLevel(), logLevel);
         match(await vm.run("cat /etc/consul.d/consul.json"), new RegExp(`"log_level": ?"${logLevel}"`, "i"));
       });
     }
