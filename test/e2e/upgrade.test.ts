@@ -20,16 +20,16 @@ import { checkOutOrSkip } from "../support/engine/project";
 import { FakeBucket } from "../support/fakes/bucket";
 import { WebhookReceiver } from "../support/fakes/webhook-receiver";
 import { eventually } from "../support/harness/health";
+import { previousRelease } from "../support/released/commits";
 import { readStatefulResources } from "../support/released/stateful";
 import { useCleanups } from "../support/runner/cleanup";
 import { resolveTestedConsul, testedVersion } from "../support/runner/consul-binary";
 import { useTempDir } from "../support/runner/temp-dir";
 import { startWebhookReceiver } from "../support/system/machine-services";
 
-const release = "502ee5d0";
 const stack = "prod";
 
-describe(`the stack that \`init\` of ${release} writes, for a team that has only the package`, function () {
+describe(`the stack that \`init\` of ${previousRelease} writes, for a team that has only the package`, function () {
   this.timeout("40m").bail(true);
   let cluster: Cluster;
   let stacks: Stacks;
@@ -89,7 +89,7 @@ describe(`the stack that \`init\` of ${release} writes, for a team that has only
 
   before(async function () {
     await requireCluster(this);
-    const source = checkOutOrSkip(this, release, directory);
+    const source = checkOutOrSkip(this, previousRelease, directory);
     symlinkSync(join(programDir, "node_modules"), join(source, "node_modules"));
     await promisify(execFile)("npm", ["pack", "--silent", "--pack-destination", directory], { cwd: source });
 

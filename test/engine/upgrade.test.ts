@@ -6,27 +6,13 @@ import { initStack, initStackFile } from "../../hack/generate/init-stack";
 import { checkOutOrSkip, Project, requirePulumi } from "../support/engine/project";
 import { formatStackInit } from "../support/engine/vault";
 import { drainLog } from "../support/engine/region";
+import { previousRelease, releases } from "../support/released/commits";
 import { readStatefulResources } from "../support/released/stateful";
 import { describeInFullRun, itInFullRun } from "../support/runner/scope";
 import { useTempDir } from "../support/runner/temp-dir";
 
 // A stack that an earlier release deployed upgrades with a single `pulumi up`. The earlier releases come from the git
 // history. They run with this checkout's node_modules, since they use the same Pulumi versions.
-
-/** Descriptions by commit. */
-const releases = {
-  d12c139: "the oldest supported release",
-  "7557ffd": "before the rollout rewrite",
-  "59dd39f": "before the contents ledger",
-  "7a516f8": "before subscriptions",
-  "0c71f1e": "before alerts",
-  "5c2ef59b": "before the guards read the state",
-  "7216899b": "before the controller",
-  "462ee582": "before the guard of application tokens",
-  "502ee5d0": "before disks could read as noise",
-};
-
-const previousRelease = "502ee5d0";
 
 /** The first of these defines the first format of stored data. Other releases are left to the full run. */
 const coreReleases = ["7557ffd", previousRelease];
@@ -94,7 +80,7 @@ describe("upgrading a stack from an earlier release", function () {
     },
   );
 
-  for (const [commit, description] of Object.entries(releases)) {
+  for (const { commit, description } of releases) {
     const describeRelease = coreReleases.includes(commit) ? describe : describeInFullRun;
 
     describeRelease(`${commit}, ${description}`, () => {

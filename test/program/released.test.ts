@@ -3,6 +3,7 @@ import { existsSync, readFileSync, symlinkSync } from "fs";
 import { join } from "path";
 import { programDir } from "../../cli/project/paths";
 import { checkOutOrSkip } from "../support/engine/project";
+import { previousRelease, releases } from "../support/released/commits";
 import { compareParsers, listSettings } from "../support/released/settings";
 import { readSourceSurface, SourceSurface } from "../support/released/source";
 import { useTempDir } from "../support/runner/temp-dir";
@@ -18,18 +19,6 @@ import { describeInFullRun } from "../support/runner/scope";
 //   command's own files, such as the report of an operation.
 // - Positional arguments, the flags of development tasks, and the signatures of exports.
 // - Resource names and stored data, which test/engine/upgrade.test.ts covers.
-
-const releases = [
-  "d12c139",
-  "7557ffd",
-  "59dd39f",
-  "7a516f8",
-  "0c71f1e",
-  "5c2ef59b",
-  "7216899b",
-  "462ee582",
-  "502ee5d0",
-];
 
 /** Errors for values that early releases accepted, but that cannot be deployed. */
 const corrections: readonly RegExp[] = [
@@ -118,9 +107,9 @@ describe("the public surface", () => {
     current = readSourceSurface(programDir);
   });
 
-  for (const commit of releases) {
+  for (const { commit } of releases) {
     // The newest release has passed this test against those before it.
-    const defineSuite = commit === releases[0] || commit === releases.at(-1) ? describe : describeInFullRun;
+    const defineSuite = commit === releases[0].commit || commit === previousRelease ? describe : describeInFullRun;
 
     defineSuite(`of ${commit}`, () => {
       let directory: string;
