@@ -5,21 +5,12 @@ import * as pulumi from "@pulumi/pulumi";
 import { describeRefundLimit, Subscription } from "../../lib/alicloud/billing";
 import { createHook } from "../lifecycle";
 
-interface Billing {
-  readonly inputs: InstanceArgs;
-  readonly ignoreChanges: readonly string[];
-}
-
 const maxRenewalMonths = 12;
 
-/** The inputs and options of an instance that decide how it is paid for. */
-export function describeBilling(subscription: Subscription | undefined): Billing {
-  // Without instanceChargeType, a new instance is pay-as-you-go, and one that was converted in the console stays
-  // converted. The provider's defaults would turn its renewal off.
-  if (!subscription) return { inputs: {}, ignoreChanges: ["renewalStatus", "autoRenewPeriod", "periodUnit"] };
-
+/** The inputs of an instance that buy a subscription. */
+export function describeSubscription(subscription: Subscription): InstanceArgs {
   const { months, autoRenew } = subscription;
-  const inputs: InstanceArgs = {
+  return {
     instanceChargeType: "PrePaid",
     period: months,
     periodUnit: "Month",
@@ -30,7 +21,6 @@ export function describeBilling(subscription: Subscription | undefined): Billing
     // ECS deletes only pay-as-you-go instances. This lets the provider convert the instance first.
     forceDelete: true,
   };
-  return { inputs, ignoreChanges: [] };
 }
 
 /** The beforeCreate hooks of an instance. They warn about a purchase, in the preview too. */

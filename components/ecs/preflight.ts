@@ -1,25 +1,29 @@
 import { getInstanceLayout } from "../../lib/consul/config/instance-layout";
-import { getEcsResourceNames } from "../../lib/update/resource-names";
-import { ClusterState, getName, listStored } from "../../lib/update/guards/state";
+import { ClusterState, findStoredInstance, listStored } from "../../lib/update/guards/state";
 import { checkLiveCluster, listCheckedValues } from "../../lib/update/servers";
 import { EcsServersSettings } from "../../settings";
 import { isUpdating } from "../lifecycle";
 import type { Preflight } from "../update-guard";
-import { describeBilling } from "./billing";
 import { readTags } from "./instance-diff";
 import type { Ownership } from "./ownership";
 import { PlacementGuard } from "./placement-guard";
+import type { Renewals } from "./renewal";
 import { EcsRollout } from "./rollout";
 
-/** The checks in the hooks of the security group and the instances. */
+interface Parts {
+  readonly placement: PlacementGuard;
+  readonly rollout: EcsRollout;
+  readonly ownership: Ownership;
+  readonly renewals: Renewals;
+}
+
+/** The checks in the hooks of the security group and the instances. It also passes the state to the parts that need it. */
 export function createEcsPreflight(
   servers: EcsServersSettings,
-  placement: PlacementGuard,
-  rollout: EcsRollout,
-  ownership: Ownership,
+  { placement, rollout, ownership, renewals }: Parts,
 ): Preflight {
   const { update } = rollout;
-  const { instanceChargeType } = describeBilling(servers.subscription).inputs;
+  const instanceChargeType = servers.subscription && "PrePaid";
   const wanted = servers.nodes.map(({ name, instanceType = servers.instanceType }) => ({
     server: name,
     inputs: { instanceType, instanceChargeType },
@@ -27,13 +31,13 @@ export function createEcsPreflight(
 
   async function check(state: ClusterState, changed: readonly string[]): Promise<void> {
     await ownership.load(state);
+    if (!servers.subscription) await renewals.load(state, update.transport.names);
 
     const group = { oldInputs: listStored(state, "SecurityGroup", "sg")[0]?.inputs };
     placement.check(group);
 
     // A preview leaves the rest to the instances' hooks.
-    const instances = listStored(state, "Instance");
-    if (instances.length === 0 || changed.length === 0 || !isUpdating()) return;
+    if (listStored(state, "Instance").length === 0 || changed.length === 0 || !isUpdating()) return;
 
     // Only a server in gate.skip gets here. The gate then changes nothing, and checks that quorum does not depend on it.
     for (const server of placement.listReplaced(group)) {
@@ -45,8 +49,7 @@ export function createEcsPreflight(
     const hosts = await update.transport.list().catch(() => []);
 
     const deployed = wanted.flatMap(({ server, inputs }) => {
-      const name = getEcsResourceNames(state.name).instance(server);
-      const instance = instances.find((resource) => getName(resource) === name);
+      const instance = findStoredInstance(state, server);
       const host = hosts.find((candidate) => candidate.name === server && candidate.status !== "missing");
       // A lost server may be replaced instead of updated.
       if (instance === undefined || host === undefined || update.gate.isSkipped(server)) return [];
@@ -62,5 +65,5 @@ export function createEcsPreflight(
     await checkLiveCluster(update, targets, getInstanceLayout(update.settings.version).dataDir);
   }
 
-  return { triggers: { servers: [listCheckedValues(update), placement.tags, wanted] }, check, runsInPreview: true };
+  return { triggers: { servers: [listCheckedValues(update), placement.tags, wanted] }, check, runsInPreview: "always" };
 }

@@ -20,10 +20,11 @@ import { createUpdateLock } from "../lifecycle";
 import { resolveOutput, waitUntilRegistered } from "../pulumi/resolve-output";
 import { Trust } from "../trust";
 import type { Preflight } from "../update-guard";
-import { createPurchaseHooks, describeBilling } from "./billing";
+import { createPurchaseHooks, describeSubscription } from "./billing";
 import { trackOwnership } from "./ownership";
 import { createPlacementGuard, getSystemDiskCategory } from "./placement-guard";
 import { createEcsPreflight } from "./preflight";
+import { Renewals, trackRenewals } from "./renewal";
 import { EcsRollout } from "./rollout";
 import { createSecurityGroup } from "./security-group";
 import { buildUserData } from "./user-data";
@@ -59,6 +60,7 @@ interface Context extends EcsServersArgs {
   readonly name: string;
   readonly parent: pulumi.Resource;
   readonly rollout: EcsRollout;
+  readonly renewals: Renewals;
   readonly securityGroup: SecurityGroup;
   readonly deploymentSet: EcsDeploymentSet | undefined;
   readonly tags: Tags;
@@ -117,7 +119,9 @@ export function createEcsServers(
     { parent },
   );
   const deploymentSet = createDeploymentSet(name, args, parent);
-  const resources = createServersInOrder({ ...args, name, parent, rollout, securityGroup, deploymentSet, tags });
+  const renewals = trackRenewals(cloud, parent);
+  const context = { ...args, name, parent, rollout, renewals, securityGroup, deploymentSet, tags };
+  const resources = createServersInOrder(context);
   for (const { instance } of resources) resolveOutput(instance.id).then(ownership.add, () => undefined);
 
   const ready = rollout.converge(
@@ -127,7 +131,7 @@ export function createEcsServers(
   return {
     transport,
     lock,
-    preflight: createEcsPreflight(servers, guard, rollout, ownership),
+    preflight: createEcsPreflight(servers, { placement: guard, rollout, ownership, renewals }),
     exist: pulumi.output<pulumi.Resource[]>([parent]),
     ready: ready.apply((): pulumi.Resource[] => [parent]),
     retire: (after) => rollout.retireCredentials(pulumi.all([ready, after])),
@@ -187,7 +191,7 @@ function createServer(
   const userData = buildUserData(node, disk.id, context.trust, context);
   const imageId = node.imageId ?? servers.imageId;
   const instanceType = node.instanceType ?? servers.instanceType;
-  const billing = describeBilling(servers.subscription);
+  const billing = servers.subscription ? describeSubscription(servers.subscription) : context.renewals.keep(node.name);
 
   const instance = new Instance(
     getEcsResourceNames(name).instance(node.name),
@@ -205,7 +209,7 @@ function createServer(
       systemDiskSize: servers.systemDisk.size,
       // Not false: an account that encrypts all disks by default would show a replacement on every update.
       systemDiskEncrypted: node.systemDiskEncrypted || undefined,
-      ...billing.inputs,
+      ...billing,
       internetMaxBandwidthOut: 0,
       httpEndpoint: "enabled",
       httpTokens: servers.metadataTokens,
@@ -226,11 +230,7 @@ function createServer(
       },
       // userData: the hook applies it while the instance runs, whereas the provider would stop the instance.
       // systemDiskEncrypted: opting out applies to a new instance, and must not replace one that is already encrypted.
-      ignoreChanges: [
-        "userData",
-        ...billing.ignoreChanges,
-        ...(node.systemDiskEncrypted ? [] : ["systemDiskEncrypted"]),
-      ],
+      ignoreChanges: ["userData", ...(node.systemDiskEncrypted ? [] : ["systemDiskEncrypted"])],
       additionalSecretOutputs: ["userData"],
       customTimeouts: { create: "20m", update: "20m", delete: "20m" },
     },

@@ -5,8 +5,8 @@ import { isDeepStrictEqual } from "util";
 import { ClusterFingerprint } from "../../lib/kubernetes/cluster-identity";
 import { readDeployedTokens } from "../../lib/update/guards/app-tokens";
 import { ClusterState, getName, readNamespace, StoredResource } from "../../lib/update/guards/state";
-import { alwaysRefreshes } from "../../settings/project-file";
 import { readFlag } from "../pulumi/operation";
+import { refreshesFirst } from "../pulumi/refresh";
 import { getRun } from "../pulumi/run";
 import { AccessConfigMap, listAccessConfigMaps } from "./app-environment";
 import type { ClusterAccess } from "./cluster";
@@ -48,10 +48,7 @@ export function writesToNamespace(
 
 /** The state that a preflight reads may still have the objects that this update's refresh finds deleted. */
 function recreatesDeletedObjects(): boolean {
-  const { cli } = getRun();
-  if (readFlag(cli, "--target", "t")) return false;
-
-  return readFlag(cli, "--refresh", "r") ?? alwaysRefreshes(cli.cwd ?? pulumi.getRootDirectory());
+  return !readFlag(getRun().cli, "--target", "t") && refreshesFirst();
 }
 
 export function findStoredConfigMap(

@@ -9,6 +9,15 @@ export interface Subscription {
   readonly autoRenew: boolean;
 }
 
+/** How ECS renews an instance's subscription. */
+export interface Renewal {
+  /** AutoRenewal, Normal or NotRenewal. */
+  readonly status: string;
+  readonly duration: number;
+  /** Week, Month or Year. */
+  readonly unit: string;
+}
+
 export function getChargeType(subscription: Subscription | undefined): ChargeType {
   return subscription ? "PrePaid" : "PostPaid";
 }

@@ -1,5 +1,6 @@
 import type { Command } from "../consul/commands";
 import type { CommandResult, Host } from "../transport/transport";
+import type { Renewal } from "./billing";
 
 /** The ECS operations that a rollout needs. None of them requires network access to the VPC. */
 export interface Cloud {
@@ -29,6 +30,11 @@ export interface Cloud {
    * @returns undefined if the credentials lack the permission
    */
   listAllowedTypes?(id: string): Promise<string[] | undefined>;
+  /**
+   * An offline cloud does not implement this.
+   * @returns undefined if the instance is pay-as-you-go, or does not exist
+   */
+  readRenewal?(id: string): Promise<Renewal | undefined>;
 }
 
 export type PowerAction = "reboot" | "stop" | "start";

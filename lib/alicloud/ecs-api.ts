@@ -1,6 +1,7 @@
 import { randomUUID } from "crypto";
 import { Pending, poll } from "../util/poll";
 import { Host, NonRetryableError } from "../transport/transport";
+import type { Renewal } from "./billing";
 import { assistantOfflineMessage, Cloud, MustBeStoppedError, PowerAction } from "./cloud";
 import { Invocation, Invoke, runCommand } from "./cloud-assistant";
 import { CloudConfig } from "./config";
@@ -29,6 +30,7 @@ export function ecsApi(config: CloudConfig, client: EcsClient = createEcsClient(
     readUserData: (id) => readUserData(client, region, id),
     power: (id, action) => requestPowerAction(client, id, action),
     listAllowedTypes: (id) => listAllowedTypes(client, region, id),
+    readRenewal: (id) => readRenewal(client, region, id),
   };
 }
 
@@ -56,10 +58,24 @@ function toHost(instance: EcsInstance): Host {
   };
 }
 
+async function describeInstance(client: EcsClient, RegionId: string, id: string): Promise<EcsInstance | undefined> {
+  const { Instances } = await client("DescribeInstances", { RegionId, InstanceIds: JSON.stringify([id]) });
+  return Instances?.Instance?.[0];
+}
+
+async function readRenewal(client: EcsClient, RegionId: string, id: string): Promise<Renewal | undefined> {
+  const instance = await describeInstance(client, RegionId, id);
+  if (instance?.InstanceChargeType !== "PrePaid") return undefined;
+
+  const response = await client("DescribeInstanceAutoRenewAttribute", { RegionId, InstanceId: id });
+  const [attribute] = response.InstanceRenewAttributes?.InstanceRenewAttribute ?? [];
+  const { RenewalStatus = "", Duration = 0, PeriodUnit = "Month" } = attribute ?? {};
+  return { status: RenewalStatus, duration: Duration, unit: PeriodUnit };
+}
+
 async function listAllowedTypes(client: EcsClient, RegionId: string, id: string): Promise<string[] | undefined> {
   // After an interrupted update, the instance may have the new type already.
-  const { Instances } = await client("DescribeInstances", { RegionId, InstanceIds: JSON.stringify([id]) });
-  const { InstanceType, InstanceChargeType } = Instances?.Instance?.[0] ?? {};
+  const { InstanceType, InstanceChargeType } = (await describeInstance(client, RegionId, id)) ?? {};
 
   try {
     const describe = (params: RpcParams) => client("DescribeResourcesModification", { RegionId, ...params });

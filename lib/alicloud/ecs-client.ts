@@ -20,13 +20,16 @@ const actions = [
 ] as const;
 
 /** A rollout continues without these permissions. */
-type OptionalAction = "DescribeResourcesModification" | "DescribeUserData";
+type OptionalAction = "DescribeInstanceAutoRenewAttribute" | "DescribeResourcesModification" | "DescribeUserData";
 
 export const requiredPermissions = actions.map((action) => `ecs:${action}`);
 
 /** The response fields that this program reads, across all actions. */
 interface EcsResponse extends StockResponse {
   Instances?: { Instance?: EcsInstance[] };
+  InstanceRenewAttributes?: {
+    InstanceRenewAttribute?: { RenewalStatus?: string; Duration?: number; PeriodUnit?: string }[];
+  };
   UserData?: string;
   NextToken?: string;
   InstanceCloudAssistantStatusSet?: {
@@ -70,7 +73,7 @@ export function createEcsClient(config: CloudConfig): EcsClient {
   let client: RpcClient | undefined;
 
   return async (action, params) => {
-    // Created on first use. A preview makes no calls, so it does not have to load the SDK or resolve credentials.
+    // Created on first use. Most previews make no calls, so they do not have to load the SDK or resolve credentials.
     const call = (client ??= createRpcClient(
       config.endpoint ?? getEcsEndpoint(config.region),
       "2014-05-26",

@@ -33,6 +33,13 @@ export function checkPlannedChange(change: InstanceChange, warn: Warn): string |
     );
   }
 
+  if (endsRenewal(change)) {
+    return (
+      "the provider would turn off the renewal of its subscription, because the program could not read that renewal. " +
+      "Run `pulumi refresh`, and then `pulumi up`"
+    );
+  }
+
   if (isPurchase(change)) {
     warn(
       `${server}: converting the instance to a ${String(inputs.period)}-month subscription, paid in advance. ` +
@@ -91,6 +98,11 @@ function isSubscription({ instanceChargeType }: Properties): boolean {
 
 function isPurchase({ state, inputs }: InstanceChange): boolean {
   return !isSubscription(state) && isSubscription(inputs);
+}
+
+/** Without a subscription in the settings, `Normal` is the provider's default, and nobody's request. */
+function endsRenewal({ state, inputs }: InstanceChange): boolean {
+  return state.renewalStatus === "AutoRenewal" && inputs.renewalStatus === "Normal" && !isSubscription(inputs);
 }
 
 /** In a preview, a type that comes from another resource is not a string yet. */

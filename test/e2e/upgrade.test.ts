@@ -93,12 +93,10 @@ describe(`the stack that \`init\` of ${previousRelease} writes, for a team that 
     symlinkSync(join(programDir, "node_modules"), join(source, "node_modules"));
     await promisify(execFile)("npm", ["pack", "--silent", "--pack-destination", directory], { cwd: source });
 
-    // That release works neither with an intermediate CA nor with disks that read as noise.
-    cluster = await startCluster("root");
+    cluster = await startCluster();
     defer(() => cluster.destroy());
     stacks = await createStacks(cluster, [], { withKubectl: false, fromTarball: true });
     defer(() => stacks.remove());
-    stacks.region.newDiskContent = "zeros";
     receiver = await startWebhookReceiver(cluster.network.sandbox.pid, defer);
   });
 
@@ -135,7 +133,8 @@ describe(`the stack that \`init\` of ${previousRelease} writes, for a team that 
     await waitUntilDiscovered();
   });
 
-  it("upgrades with nothing stateful replaced, and keeps the application's pods", async () => {
+  it("upgrades a refreshed state with nothing stateful replaced, and keeps the application's pods", async () => {
+    await stacks.pulumi(`refresh -s ${stack} --yes`);
     const before = await inspect();
 
     await install(stacks.workDir);
@@ -143,7 +142,7 @@ describe(`the stack that \`init\` of ${previousRelease} writes, for a team that 
 
     ok(Object.keys(before.resources).length > 10);
     deepEqual(await inspect(), before);
-    await stacks.pulumi(`preview -s ${stack} --expect-no-changes`);
+    await stacks.pulumi(`preview -s ${stack} --refresh --expect-no-changes`);
   });
 
   it("passes `verify`, uploads snapshots, and can send an alert from every server", async () => {

@@ -2,7 +2,7 @@
 // test/system/expired-ca.test.ts has booted ones.
 
 import { deepEqual, doesNotMatch, equal, match, notEqual } from "assert/strict";
-import { cpSync, readFileSync } from "fs";
+import { readFileSync } from "fs";
 import { parse } from "yaml";
 import { programDir } from "../../cli/project/paths";
 import { certificates } from "../../settings/credentials";
@@ -84,8 +84,6 @@ describe("certificates in prod", function () {
 
   /** Each test starts from a stack that this release has deployed. The default is this checkout. */
   function useDeployedStack(release?: string): void {
-    const listStatePaths = (): string[] => [project.backend, project.regionFile, project.stackFile];
-
     before(async function () {
       await requirePulumi(this);
       const source = release === undefined ? programDir : checkOutOrSkip(this, release, directory);
@@ -101,12 +99,10 @@ describe("certificates in prod", function () {
       project.loadProgram(programDir);
       project.useFakeServers();
       project.useFakeServersInRotate();
-      for (const path of listStatePaths()) cpSync(path, `${path}.deployed`, { recursive: true });
+      project.saveDeployment();
     });
 
-    afterEach(() => {
-      for (const path of listStatePaths()) cpSync(`${path}.deployed`, path, { recursive: true });
-    });
+    afterEach(() => project.restoreDeployment());
   }
 
   describe("whose CA expired under an earlier release", () => {

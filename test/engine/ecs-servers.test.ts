@@ -2,7 +2,14 @@ import { deepEqual, equal, match, notEqual, ok } from "assert/strict";
 import { setTimeout as sleep } from "timers/promises";
 import { Project, requirePulumi } from "../support/engine/project";
 import { formatStackInit } from "../support/engine/vault";
-import { detachDisk, drainLog, readRegion, setInstanceStatus, updateRegion } from "../support/engine/region";
+import {
+  detachDisk,
+  drainLog,
+  editInstance,
+  readRegion,
+  setInstanceStatus,
+  updateRegion,
+} from "../support/engine/region";
 import { eventually } from "../support/harness/health";
 import { describeInFullRun, itInFullRun } from "../support/runner/scope";
 import { useCleanups } from "../support/runner/cleanup";
@@ -57,6 +64,12 @@ describe("the prod-servers stack on ECS", function () {
     );
 
     await project.expectSuccess(`${project.up} --expect-no-changes`);
+    deepEqual(drainEvents(), []);
+  });
+
+  it("has no changes after a refresh", async () => {
+    await project.expectSuccess(`${preview} --refresh --expect-no-changes`);
+    await project.expectSuccess(`${project.up} --refresh --expect-no-changes`);
     deepEqual(drainEvents(), []);
   });
 
@@ -205,13 +218,13 @@ describe("the prod-servers stack on ECS", function () {
 
   it("leaves an instance that was converted in the console, and converts the others while they run", async () => {
     const listSubscriptions = () => servers.filter((name) => getInstance(name)?.paidUntil !== undefined);
-    updateRegion(region, ({ instances }) =>
-      Object.assign(instances[getId("consul-1")] ?? {}, { paidUntil: "2099-01-01T16:00Z" }),
-    );
+    const renewal = { status: "AutoRenewal", duration: 3, unit: "Month" };
+    editInstance(region, "consul-1", { paidUntil: "2099-01-01T16:00Z", renewal });
 
     await setConfig("consul:servers.tags.owner", "finance");
     match(await project.expectSuccess(`${project.up} --refresh`), /consul-1 remains a subscription instance/);
     deepEqual(listSubscriptions(), ["consul-1"]);
+    deepEqual(getInstance("consul-1")?.renewal, renewal);
     drainEvents();
 
     await setConfig("consul:servers.subscription.months", "12");

@@ -8,7 +8,7 @@ import { join } from "path";
 import { createFakePodTransport } from "../../cli/offline/fake-cloud";
 import { ConsulCluster } from "../../stacks/component";
 import { Project, requirePulumi } from "../support/engine/project";
-import { drainLog, FakeInstance, readRegion, RegionCloud, updateRegion } from "../support/engine/region";
+import { drainLog, editInstance, readRegion, RegionCloud, updateRegion } from "../support/engine/region";
 import { formatStackInit } from "../support/engine/vault";
 import { readClusterArgs } from "../support/program/cluster-args";
 import { applyChange, Change } from "../support/program/setting-changes";
@@ -40,12 +40,6 @@ describe("Pulumi's other operations", function () {
   const getLastScreen = (text: string) => text.trimEnd().split("\n").slice(-24).join("\n");
   const readOutputs = () => project.expectSuccess("pulumi stack output --json --show-secrets");
   const listInstances = () => Object.values(readRegion(project.regionFile).instances);
-
-  function editInstance(name: string, values: Partial<FakeInstance>): void {
-    updateRegion(project.regionFile, ({ instances }) =>
-      Object.assign(Object.values(instances).find((instance) => instance.name === name) ?? {}, values),
-    );
-  }
 
   function deleteInstance(name: string): void {
     updateRegion(project.regionFile, ({ instances }) => {
@@ -137,7 +131,7 @@ describe("Pulumi's other operations", function () {
     });
 
     itInFullRun("repairs drift in `up --refresh --run-program`", async () => {
-      editInstance("consul-1", { configDigest: "drifted" });
+      editInstance(project.regionFile, "consul-1", { configDigest: "drifted" });
       const events = await recordCommand(`${project.up} --refresh --run-program --message refresh`);
 
       match(events.join("\n"), /consul-1: instance\/apply\.sh/);
@@ -145,7 +139,7 @@ describe("Pulumi's other operations", function () {
 
     it("changes no server in `refresh --run-program`, and exports no setting that is not deployed", async () => {
       const before = await readOutputs();
-      editInstance("consul-1", { configDigest: "drifted" });
+      editInstance(project.regionFile, "consul-1", { configDigest: "drifted" });
       change({ "certificates.caAlsoTrusted": [2], "gossip.lifetimeDays": 100, apps: [{ name: "new" }] });
 
       deepEqual(await recordCommand("pulumi --cwd . --yes --skip-preview refresh --run-program"), []);
@@ -153,13 +147,13 @@ describe("Pulumi's other operations", function () {
     });
 
     itInFullRun("needs no healthy server for a refresh, however it is told to run the program", async () => {
-      editInstance("consul-2", { status: "Stopped" });
+      editInstance(project.regionFile, "consul-2", { status: "Stopped" });
 
       deepEqual(await recordCommand('PULUMI_RUN_PROGRAM=true "$(command -v pulumi)" refresh --yes'), []);
     });
 
     it("needs no healthy server for `destroy --run-program`", async () => {
-      editInstance("consul-2", { status: "Stopped" });
+      editInstance(project.regionFile, "consul-2", { status: "Stopped" });
       const events = await recordCommand(`${project.destroy} --run-program`);
 
       deepEqual(events.sort(), ["consul-1: deleted", "consul-2: deleted", "consul-3: deleted"]);
@@ -213,14 +207,14 @@ describe("Pulumi's other operations", function () {
       await stack.setConfig("alicloud:region", { value: "cn-hangzhou" });
       const { outputs } = await stack.up();
 
-      editInstance("consul-1", { configDigest: "drifted" });
+      editInstance(project.regionFile, "consul-1", { configDigest: "drifted" });
       args = { ...args, gossip: { alsoAccepted: [2], lifetimeDays: 100 } };
       for (hasNewDependency of [false, true]) {
         deepEqual(await record(() => stack.refresh({ runProgram: true })), []);
         deepEqual(await stack.outputs(), outputs);
       }
 
-      editInstance("consul-2", { status: "Stopped" });
+      editInstance(project.regionFile, "consul-2", { status: "Stopped" });
       await stack.destroy({ runProgram: true });
       deepEqual(listInstances(), []);
     });

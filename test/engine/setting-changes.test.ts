@@ -2,7 +2,7 @@
 // live cluster is followed where its error is tested: gate.skip in ecs-servers and lost-server, the namespace in
 // cluster-changes, the cache in node-cache, and tokens, migration and contents in the local suite.
 import { deepEqual, match, ok } from "assert/strict";
-import { cpSync, existsSync, writeFileSync } from "fs";
+import { writeFileSync } from "fs";
 import { Project, requirePulumi } from "../support/engine/project";
 import { formatStackInit } from "../support/engine/vault";
 import { expectRejection } from "../support/engine/rejection";
@@ -73,8 +73,6 @@ for (const stack of ["prod", "dev"] as const) {
     let project: Project;
     const defer = useCleanups();
 
-    const listStatePaths = (): string[] => [project.backend, project.regionFile, project.stackFile].filter(existsSync);
-
     async function readState(): Promise<StoredResource[]> {
       const json = await project.expectSuccess("pulumi stack export 2>/dev/null");
       return (JSON.parse(json) as { deployment: { resources: StoredResource[] } }).deployment.resources;
@@ -114,12 +112,10 @@ for (const stack of ["prod", "dev"] as const) {
 
       await project.expectSuccess(`${formatStackInit(stack)} && ${project.up}`);
       ok((await readState()).some(({ type }) => type.endsWith(":DaemonSet")));
-      for (const path of listStatePaths()) cpSync(path, `${path}.deployed`, { recursive: true });
+      project.saveDeployment();
     });
 
-    afterEach(() => {
-      for (const path of listStatePaths()) cpSync(`${path}.deployed`, path, { recursive: true });
-    });
+    afterEach(() => project.restoreDeployment());
 
     for (const change of turnOffs[stack]) {
       it(`deletes nothing that is needed to turn off ${Object.keys(change).join(", ")}`, () => runStep([change]));

@@ -1,4 +1,4 @@
-import { deepEqual, ok } from "assert/strict";
+import { deepEqual, match, ok } from "assert/strict";
 import { copyFileSync } from "fs";
 import { join } from "path";
 import { programDir } from "../../cli/project/paths";
@@ -32,6 +32,7 @@ describe("upgrading a stack from an earlier release", function () {
   /**
    * Deploys a stack with an earlier release, upgrades it, and asserts that no stateful resource was replaced.
    * @param settings overrides of the stack file for the earlier release, and for the upgrade
+   * @param breakState runs with the earlier release, after its deployment
    * @returns what the upgrade did to the instances
    */
   async function deployAndUpgrade(
@@ -39,6 +40,7 @@ describe("upgrading a stack from an earlier release", function () {
     commit: string,
     stack: string,
     settings: { before?: object; after?: object } = {},
+    breakState?: (project: Project) => Promise<void>,
   ): Promise<string[]> {
     const source = checkOutOrSkip(context, commit, directory);
     const project = new Project(stack, {}, { source });
@@ -49,6 +51,7 @@ describe("upgrading a stack from an earlier release", function () {
       project.editConfig((config) => Object.assign(config, settings.before));
       await project.expectSuccess(formatStackInit(stack));
       await project.expectSuccess(project.up);
+      await breakState?.(project);
       const before = await readStateful();
       ok(Object.keys(before).length > 10);
       drainLog(region);
@@ -79,6 +82,18 @@ describe("upgrading a stack from an earlier release", function () {
       );
     },
   );
+
+  it("repairs a state that a refresh has broken", async function () {
+    const events = await deployAndUpgrade(this, "c228c951", "prod-servers", {}, async (project) => {
+      await project.expectFailure(`${project.up} --refresh`);
+      match(await project.expectFailure(project.up), /expected period_unit to be one of/);
+    });
+
+    deepEqual(
+      events.filter((event) => !nonDisruptiveEvent.test(event)),
+      [],
+    );
+  });
 
   for (const { commit, description } of releases) {
     const describeRelease = coreReleases.includes(commit) ? describe : describeInFullRun;

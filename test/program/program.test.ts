@@ -161,8 +161,8 @@ describe("servers on ECS", () => {
     const { resources } = await runCommittedStack("prod");
     for (const { inputs, options } of filterByType(resources, ":Instance")) {
       // The quorum gate stores the user data, because the provider would stop the instance to change it.
-      // An instance that was converted in the console keeps its billing method and renewal.
-      deepEqual(options.ignoreChanges, ["userData", "renewalStatus", "autoRenewPeriod", "periodUnit"]);
+      deepEqual(options.ignoreChanges, ["userData"]);
+      // An instance that was converted in the console keeps its billing method.
       equal(inputs.instanceChargeType, undefined);
       equal(inputs.internetMaxBandwidthOut, 0);
       equal(inputs.httpTokens, "required");

@@ -7,7 +7,7 @@ import { readFileSync, writeFileSync } from "fs";
 import { serverPlacements } from "../support/e2e/cluster";
 import { setDaysLeft } from "../support/engine/certificates";
 import { requirePulumi } from "../support/engine/project";
-import { updateRegion } from "../support/engine/region";
+import { failNextCall, updateRegion } from "../support/engine/region";
 import { useCleanups } from "../support/runner/cleanup";
 import { resolveTestedConsul, testedVersion } from "../support/runner/consul-binary";
 import { createEcsStack, EcsStack } from "../support/system/ecs-stack";
@@ -188,7 +188,7 @@ describe("every kind of change, on instances in prod", function () {
     });
 
     it("after a change without an effect on Consul", async () => {
-      updateRegion(stack.project.regionFile, (region) => (region.throttlesNextUpdate = true));
+      failNextCall(stack.project.regionFile, "AddTags", "Throttling");
       const revert = editSettings(stack, { "servers.tags.team": "platform" });
       match(await failUp(), /Throttling/);
 

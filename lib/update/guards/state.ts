@@ -1,6 +1,6 @@
 // The part of a Pulumi state that belongs to one Consul cluster, as the guards read it before an update.
 
-import { getProviderName, nodeGossipDescription } from "../resource-names";
+import { getEcsResourceNames, getProviderName, nodeGossipDescription } from "../resource-names";
 
 type Properties = Readonly<Record<string, unknown>>;
 
@@ -154,6 +154,11 @@ export function hasKind({ type }: StoredResource, kind: string): boolean {
 /** @param suffix the start of the resource name, after the cluster's prefix */
 export function listStored({ name, resources }: ClusterState, kind: string, suffix = ""): StoredResource[] {
   return resources.filter((resource) => hasKind(resource, kind) && getName(resource).startsWith(`${name}-${suffix}`));
+}
+
+export function findStoredInstance(state: ClusterState, server: string): StoredResource | undefined {
+  const name = getEcsResourceNames(state.name).instance(server);
+  return listStored(state, "Instance").find((resource) => getName(resource) === name);
 }
 
 /** @returns the input at a path such as `metadata.name`. Undefined unless it is a plain string. */

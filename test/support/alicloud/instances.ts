@@ -8,6 +8,8 @@ export interface SimulatedInstance extends Partial<Account["instances"][number]>
   readonly id: string;
   readonly name: string;
   readonly status: InstanceStatus;
+  /** Of a subscription. By default, it is not renewed. */
+  readonly renewal?: { readonly status: string; readonly duration: number; readonly unit: string };
 }
 
 /** The response of DescribeInstances. */
@@ -35,6 +37,15 @@ export function describeInstances(all: readonly SimulatedInstance[], params: Par
     Tags: { Tag: Object.entries(instance.tags ?? {}).map(([TagKey, TagValue]) => ({ TagKey, TagValue })) },
   }));
   return { Instances: { Instance }, NextToken };
+}
+
+/** The response of DescribeInstanceAutoRenewAttribute. */
+export function describeRenewal({ id, paidUntil, renewal }: SimulatedInstance): object {
+  if (paidUntil === undefined) throw new ErrorResponse(403, "ChargeTypeViolation");
+
+  const { status = "Normal", duration = 0, unit = "Month" } = renewal ?? {};
+  const attribute = { InstanceId: id, RenewalStatus: status, Duration: duration, PeriodUnit: unit };
+  return { InstanceRenewAttributes: { InstanceRenewAttribute: [attribute] } };
 }
 
 /** The response of DescribeResourcesModification. It omits the current type, and other CPU architectures. */

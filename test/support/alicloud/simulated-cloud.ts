@@ -8,6 +8,7 @@
 // `handlers` to `startFakeAlicloud`. Either way, requests and responses are checked against the vendor's models.
 
 import { randomUUID } from "crypto";
+import { Renewal } from "../../../lib/alicloud/billing";
 import { Cloud, PowerAction } from "../../../lib/alicloud/cloud";
 import { ecsApi } from "../../../lib/alicloud/ecs-api";
 import { EcsClient, InvocationResult } from "../../../lib/alicloud/ecs-client";
@@ -15,7 +16,13 @@ import { Command } from "../../../lib/consul/commands";
 import { CommandResult, Host } from "../../../lib/transport/transport";
 import { createAccount } from "./account";
 import { ErrorResponse, flattenParams, getList, Params } from "./handler";
-import { describeInstances, describeResizeTargets, InstanceStatus, SimulatedInstance } from "./instances";
+import {
+  describeInstances,
+  describeRenewal,
+  describeResizeTargets,
+  InstanceStatus,
+  SimulatedInstance,
+} from "./instances";
 import { throwIfAny, validateRequest, validateResponse } from "./metadata";
 
 /** What RunCommand asks an instance to run. */
@@ -65,6 +72,8 @@ export abstract class SimulatedCloud implements Cloud {
     "ecs:DescribeInstances": async (params) => describeInstances(await this.readInstances(), params),
     "ecs:DescribeResourcesModification": async (params) =>
       describeResizeTargets(await this.getInstance(params.ResourceId), createAccount().instanceTypes, params),
+    "ecs:DescribeInstanceAutoRenewAttribute": async ({ InstanceId }) =>
+      describeRenewal(await this.getInstance(InstanceId)),
     "ecs:DescribeCloudAssistantStatus": (params) => this.describeAgents(params),
     "ecs:RunCommand": (params, caller) => this.runCommand(params, caller),
     "ecs:DescribeInvocationResults": (params) => Promise.resolve(this.describeResults(params)),
@@ -105,6 +114,10 @@ export abstract class SimulatedCloud implements Cloud {
 
   async listAllowedTypes(id: string): Promise<string[] | undefined> {
     return this.connect().listAllowedTypes?.(id);
+  }
+
+  async readRenewal(id: string): Promise<Renewal | undefined> {
+    return this.connect().readRenewal?.(id);
   }
 
   /** A response in this process waits until the work is done, so that tests lose no time to polling. */

@@ -4,7 +4,6 @@ import { copyFile, mkdir, writeFile } from "fs/promises";
 import { tmpdir } from "os";
 import { join } from "path";
 import { logToStderr } from "../../../cli/tools/progress";
-import { ClusterCa } from "../fixtures/cluster-certificate";
 import { eventually } from "../harness/health";
 import { buildTool } from "../../../hack/tools/build";
 import { buildExample } from "../../../hack/tools/examples";
@@ -72,7 +71,7 @@ export interface Cluster extends Pick<ControlPlane, "killApiServer"> {
 }
 
 /** Starts the cluster, and waits until its nodes and CoreDNS are ready. */
-export async function startCluster(caKind?: ClusterCa): Promise<Cluster> {
+export async function startCluster(): Promise<Cluster> {
   const network = await createNetwork({ vswitches: [nodeCidr, ...serverPlacements.map((s) => s.vswitchCidr)] });
   const { sandbox } = network;
   const gateway = getGateway(nodeCidr);
@@ -89,7 +88,7 @@ export async function startCluster(caKind?: ClusterCa): Promise<Cluster> {
   try {
     await mkdir(`${sandbox.root}${sharedDir}/bin`, { recursive: true });
     const [{ killApiServer, renderKubeconfig }] = await Promise.all([
-      startControlPlane(sandbox, sharedDir, gateway, caKind),
+      startControlPlane(sandbox, sharedDir, gateway),
       writeNodeFiles(`${sandbox.root}${sharedDir}`).then(() => importImages({ sandbox, sharedDir })),
     ]);
 

@@ -5,7 +5,7 @@ import { once } from "events";
 import { closeSync, openSync } from "fs";
 import { writeFile } from "fs/promises";
 import { findTool } from "../../../hack/tools/find";
-import { ClusterCa, createClusterCertificate } from "../fixtures/cluster-certificate";
+import { createClusterCertificate } from "../fixtures/cluster-certificate";
 import { goEnv } from "../runner/go-runtime";
 import { findChild, SandboxContext } from "../system/machine";
 
@@ -29,13 +29,12 @@ export async function startControlPlane(
   sandbox: SandboxContext,
   directory: string,
   address: string,
-  caKind?: ClusterCa,
 ): Promise<ControlPlane> {
   const onHost = `${sandbox.root}${directory}`;
   const [key, certificate, kubeconfig] = [`${directory}/key`, `${directory}/certificate`, `${directory}/kubeconfig`];
   const caFile = `${directory}/ca`;
 
-  const serving = await createClusterCertificate([address, apiServiceAddress, "127.0.0.1"], caKind);
+  const serving = await createClusterCertificate([address, apiServiceAddress, "127.0.0.1"]);
   await writeFile(`${sandbox.root}${key}`, serving.key, { mode: 0o600 });
   await writeFile(`${sandbox.root}${certificate}`, serving.cert);
   await writeFile(`${sandbox.root}${caFile}`, serving.ca);

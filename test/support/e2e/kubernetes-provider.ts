@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "timers/promises";
 import { unwrapSecrets } from "../../../cli/offline/secret-values";
-import { FakeProvider } from "../engine/provider";
+import { FakeKubernetesProvider } from "../engine/provider";
 import { Provider } from "../engine/provider-service";
 import { Kubectl } from "./kubectl";
 
@@ -58,7 +58,7 @@ async function waitUntilReady(
 /** @param env the plugin's environment, with the paths KUBECTL and KUBECONFIG */
 export function createKubectlProvider(env: NodeJS.ProcessEnv): Provider {
   const kubectl = new Kubectl(env.KUBECTL ?? "", env.KUBECONFIG ?? "");
-  const fake = new FakeProvider("kubernetes", env);
+  const fake = new FakeKubernetesProvider(env);
   let mayOverwrite = false;
 
   return {

@@ -1,9 +1,11 @@
 // Launches a test machine for each instance that the fake provider records in a region file. It boots with the
 // instance's user data once the record has a disk, which then arrives during that boot.
 
+import { PowerAction } from "../../../lib/alicloud/cloud";
 import { SimulatedInstance } from "../alicloud/instances";
-import { FakeInstance, listRecordedInstances, readRegion, updateRegion } from "../engine/region";
-import { Disk, DiskOptions, Machine, Network } from "../system/machine";
+import { writeResource } from "../engine/alicloud/resources";
+import { FakeInstance, listRecordedInstances, readRegion, setInstanceStatus, updateRegion } from "../engine/region";
+import { Disk, Machine, Network } from "../system/machine";
 import { MachineCloud } from "../system/machine-cloud";
 
 export const dataDiskMiB = 256;
@@ -19,7 +21,6 @@ export class RegionApi {
   readonly history: MachineCloud["history"];
   /** By ID. */
   readonly disks = new Map<string, DataDisk>();
-  newDiskContent: DiskOptions["content"];
   private readonly cloud: MachineCloud;
 
   /** @param machines back the instances of the same name. A machine is added for any other instance. */
@@ -56,7 +57,7 @@ export class RegionApi {
 
   deleteDisk(id: string): void {
     this.disks.delete(id);
-    updateRegion(this.regionFile, (region) => (region.deletedDisks ??= []).push(id));
+    writeResource(this.regionFile, id, undefined);
   }
 
   private async launch({
@@ -75,7 +76,7 @@ export class RegionApi {
     machine.setUserData(Buffer.from(userData, "base64").toString());
     machine.setRole(roleName);
 
-    const newDisk = { serial: diskId, size: dataDiskMiB, content: this.newDiskContent };
+    const newDisk = { serial: diskId, size: dataDiskMiB };
     const device = this.disks.get(diskId)?.device ?? (await this.network.createDisk(newDisk));
     this.disks.set(diskId, { server: name, device });
     await machine.attach(device);
@@ -88,6 +89,8 @@ class LaunchingCloud extends MachineCloud {
   private readonly launches = new Map<string, Promise<void>>();
   /** The record that each instance's machine corresponds to. */
   private readonly applied = new Map<string, FakeInstance>();
+  /** The image that each instance's machine has last booted. */
+  private readonly images = new Map<string, unknown>();
 
   constructor(
     private readonly regionFile: string,
@@ -101,12 +104,11 @@ class LaunchingCloud extends MachineCloud {
   protected override async listInstances(): Promise<SimulatedInstance[]> {
     for (const [id, record] of Object.entries(readRegion(this.regionFile).instances)) {
       const previous = this.applied.get(id);
-      if (record.disks.length === 0 || (previous && previous.providerStarts === record.providerStarts)) continue;
+      const isCurrent = previous?.status === record.status && previous.providerStarts === record.providerStarts;
+      if (record.disks.length === 0 || isCurrent) continue;
 
       this.applied.set(id, record);
-      const launching = previous
-        ? this.restart(id, { address: record.address, hasNewImage: previous.imageChanges !== record.imageChanges })
-        : this.launch(record).then((machine) => this.addInstance(id, machine));
+      const launching = previous ? this.catchUp(id, record) : this.launchInstance(id, record);
       this.launches.set(id, launching);
     }
     await Promise.all(this.launches.values());
@@ -116,5 +118,41 @@ class LaunchingCloud extends MachineCloud {
       ...instance,
       status: launched.find(({ id }) => id === instance.id)?.status ?? "Starting",
     }));
+  }
+
+  /** Records the status, which decides what the provider does. */
+  protected override async setPower(instance: SimulatedInstance, action: PowerAction): Promise<void> {
+    const { id } = instance;
+    const record = readRegion(this.regionFile).instances[id];
+    if (!record) throw new Error(`there is no instance ${id}`);
+
+    const status = action === "stop" ? "Stopped" : "Running";
+    setInstanceStatus(this.regionFile, id, status);
+    this.applied.set(id, { ...record, status });
+
+    if (action === "start") await this.applyOfflineChanges(id, record);
+    await super.setPower(instance, action);
+  }
+
+  private async launchInstance(id: string, record: FakeInstance): Promise<void> {
+    this.images.set(id, record.properties.imageId);
+    this.addInstance(id, await this.launch(record));
+  }
+
+  /** Follows the provider, which has stopped the instance, started it, or both. */
+  private async catchUp(id: string, record: FakeInstance): Promise<void> {
+    const instance = { id, name: record.name, status: record.status };
+    await super.setPower(instance, "stop");
+    if (record.status === "Stopped") return;
+
+    await this.applyOfflineChanges(id, record);
+    await super.setPower(instance, "start");
+  }
+
+  private async applyOfflineChanges(id: string, { address, properties }: FakeInstance): Promise<void> {
+    const machine = this.getMachine(id);
+    if (properties.imageId !== this.images.get(id)) await machine.replaceSystemDisk();
+    this.images.set(id, properties.imageId);
+    if (address !== machine.address) await machine.setAddress(address);
   }
 }

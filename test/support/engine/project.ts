@@ -9,6 +9,7 @@ import { providerTools } from "../../../hack/tools/find";
 import { pinnedVersion } from "../../../lib/consul/versions/releases";
 import { copyStackFiles, removeAddOns } from "../project/project-files";
 import { findToolOrSkip, skipFor } from "../runner/tools";
+import { getResourcesFile } from "./alicloud/resources";
 import { addPulumiToPath, formatFakeProviderScript, getPluginVersion, hasLanguageHost } from "./pulumi-cli";
 
 const currentFolders = ["cli", "components", "lib", "monitoring", "policy", "settings", "stacks"];
@@ -193,11 +194,12 @@ export class Project {
     }
   }
 
-  /** Edits the `config` block of the stack file. */
-  editConfig(edit: (config: Record<string, unknown>) => void): void {
-    const file = parse(readFileSync(this.stackFile, "utf8")) as { config: Record<string, unknown> };
+  /** Edits the `config` block of a stack file. */
+  editConfig(edit: (config: Record<string, unknown>) => void, stack = this.stack): void {
+    const path = join(this.workDir, `Pulumi.${stack}.yaml`);
+    const file = parse(readFileSync(path, "utf8")) as { config: Record<string, unknown> };
     edit(file.config);
-    writeFileSync(this.stackFile, stringify(file));
+    writeFileSync(path, stringify(file));
   }
 
   /**
@@ -230,6 +232,22 @@ export class Project {
     const { status, text } = await this.run(command);
     notEqual(status, 0, `${command}\n${text}`);
     return text;
+  }
+
+  /** Keeps a copy of the backend, the stack file and the fake cloud, each beside its original. */
+  saveDeployment(): void {
+    for (const path of this.deploymentPaths.filter(existsSync)) cpSync(path, `${path}.deployed`, { recursive: true });
+  }
+
+  restoreDeployment(): void {
+    for (const path of this.deploymentPaths) {
+      rmSync(path, { recursive: true, force: true });
+      if (existsSync(`${path}.deployed`)) cpSync(`${path}.deployed`, path, { recursive: true });
+    }
+  }
+
+  private get deploymentPaths(): string[] {
+    return [this.backend, this.stackFile, this.regionFile, getResourcesFile(this.regionFile)];
   }
 
   /** Releases the stack's lock after a killed `up`, as docs/runbooks/up-interrupted.md describes. */

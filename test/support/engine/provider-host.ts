@@ -5,7 +5,8 @@
 import { once } from "events";
 import { AddressInfo, createServer, Socket } from "net";
 import { createKubectlProvider } from "../e2e/kubernetes-provider";
-import { FakeProvider } from "./provider";
+import { createAlicloudProvider } from "./alicloud/provider";
+import { FakeKubernetesProvider } from "./provider";
 import { Provider, serveProvider } from "./provider-service";
 import type { HostAddresses } from "./pulumi-cli";
 import { createBridgedProvider } from "./terraform/bridge";
@@ -30,7 +31,8 @@ function readEnvironment(socket: Socket): Promise<NodeJS.ProcessEnv> {
 function createProvider(env: NodeJS.ProcessEnv): Provider {
   const name = env.FAKE_PLUGIN ?? "";
   if (name === "random" || name === "tls") return createBridgedProvider(name);
-  return name === "kubectl" ? createKubectlProvider(env) : new FakeProvider(name, env);
+  if (name === "alicloud") return createAlicloudProvider(env);
+  return name === "kubectl" ? createKubectlProvider(env) : new FakeKubernetesProvider(env);
 }
 
 /** Serves a new provider for as long as its plugin stays connected. */

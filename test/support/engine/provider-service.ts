@@ -5,14 +5,16 @@ import * as grpc from "@grpc/grpc-js";
 import { PluginInfo } from "@pulumi/pulumi/proto/plugin_pb";
 import { IResourceProviderServer, ResourceProviderService } from "@pulumi/pulumi/proto/provider_grpc_pb";
 import * as proto from "@pulumi/pulumi/proto/provider_pb";
+import { Status } from "@pulumi/pulumi/proto/status_pb";
 import type * as sdk from "@pulumi/pulumi/provider";
+import { Any } from "google-protobuf/google/protobuf/any_pb";
 import { Empty } from "google-protobuf/google/protobuf/empty_pb";
 import { JavaScriptValue, Struct } from "google-protobuf/google/protobuf/struct_pb";
 import { promisify } from "util";
 import { unwrapSecrets } from "../../../cli/offline/secret-values";
 import { diffConfig, isUnauthorized, ProviderConfig } from "./kubernetes-config";
 
-type Operations = Required<Pick<sdk.Provider, "diff" | "create" | "read" | "update" | "delete">>;
+type Operations = Required<Pick<sdk.Provider, "create" | "delete">>;
 
 export interface Provider extends Operations {
   /** Such as `kubernetes`. */
@@ -21,7 +23,29 @@ export interface Provider extends Operations {
   readonly env: NodeJS.ProcessEnv;
   configure(config: ProviderConfig): void;
   check(urn: string, olds: unknown, news: unknown, randomSeed: Uint8Array): Promise<sdk.CheckResult>;
+  diff(id: string, urn: string, olds: object, news: object, ignoreChanges: string[]): Promise<sdk.DiffResult>;
+  read(id: string, urn: string, outputs: object, inputs: object): Promise<sdk.ReadResult & { inputs?: object }>;
+  update(id: string, urn: string, olds: object, news: object, ignoreChanges: string[]): Promise<sdk.UpdateResult>;
   invoke(token: string): Promise<sdk.InvokeResult>;
+}
+
+/** A create or an update that has failed halfway. The engine stores these outputs. */
+export class PartialFailure extends Error {
+  readonly metadata = new grpc.Metadata();
+
+  constructor(id: string, outputs: object, cause: unknown) {
+    super((cause as Error).message);
+
+    const failure = new proto.ErrorResourceInitFailed().setId(id).setProperties(toStruct(outputs));
+    const details = new Any();
+    details.pack(failure.setReasonsList([this.message]).serializeBinary(), "pulumirpc.ErrorResourceInitFailed");
+    const status = new Status().setCode(grpc.status.UNKNOWN).setMessage(this.message).setDetailsList([details]);
+    this.metadata.add("grpc-status-details-bin", Buffer.from(status.serializeBinary()));
+  }
+}
+
+export function getType(urn: string): string {
+  return urn.split("::")[2]?.split("$").at(-1) ?? "";
 }
 
 const { DIFF_SOME, DIFF_NONE } = proto.DiffResponse.DiffChanges;
@@ -71,6 +95,9 @@ function createHandlers(provider: Provider, stderr: NodeJS.WritableStream): Part
     configure: toHandler((request) => {
       config = parseConfig(request.getArgs());
       provider.configure(config);
+
+      // The engine then unwraps the secrets, and marks the same properties of each response as secret.
+      if (provider.name === "alicloud") return new proto.ConfigureResponse();
       return new proto.ConfigureResponse().setAcceptsecrets(true).setAcceptresources(true).setAcceptoutputs(true);
     }),
 
@@ -86,12 +113,15 @@ function createHandlers(provider: Provider, stderr: NodeJS.WritableStream): Part
         fromStruct(request.getNews()),
         request.getRandomseed_asU8(),
       );
-      return new proto.CheckResponse().setInputs(toStruct(result.inputs));
+      const failures = (result.failures ?? []).map(({ property, reason }) =>
+        new proto.CheckFailure().setProperty(property).setReason(reason),
+      );
+      return new proto.CheckResponse().setInputs(toStruct(result.inputs)).setFailuresList(failures);
     }),
 
     diff: toHandler(async (request) => {
       const [olds, news] = [fromStruct(request.getOlds()), fromStruct(request.getNews())];
-      const result = await provider.diff(request.getId(), request.getUrn(), olds, news);
+      const result = await provider.diff(request.getId(), request.getUrn(), olds, news, request.getIgnorechangesList());
       return new proto.DiffResponse()
         .setChanges(result.changes ? DIFF_SOME : DIFF_NONE)
         .setReplacesList(result.replaces ?? [])
@@ -106,14 +136,22 @@ function createHandlers(provider: Provider, stderr: NodeJS.WritableStream): Part
 
     read: toHandler(async (request) => {
       requireAccess();
-      const result = await provider.read(request.getId(), request.getUrn(), fromStruct(request.getProperties()));
-      return new proto.ReadResponse().setId(result.id ?? "").setProperties(toStruct(result.props));
+      const [outputs, inputs] = [fromStruct(request.getProperties()), fromStruct(request.getInputs())];
+      const result = await provider.read(request.getId(), request.getUrn(), outputs, inputs);
+      const response = new proto.ReadResponse().setId(result.id ?? "").setProperties(toStruct(result.props));
+      return result.inputs ? response.setInputs(toStruct(result.inputs)) : response;
     }),
 
     update: toHandler(async (request) => {
       requireAccess();
       const [olds, news] = [fromStruct(request.getOlds()), fromStruct(request.getNews())];
-      const result = await provider.update(request.getId(), request.getUrn(), olds, news);
+      const result = await provider.update(
+        request.getId(),
+        request.getUrn(),
+        olds,
+        news,
+        request.getIgnorechangesList(),
+      );
       return new proto.UpdateResponse().setProperties(toStruct(result.outs));
     }),
 

@@ -15,10 +15,11 @@ import { reportSimulatedResult } from "../alicloud/assistant-agent";
 import { SimulatedInstance } from "../alicloud/instances";
 import { Job, SimulatedCloud } from "../alicloud/simulated-cloud";
 
-// A fake ECS region for the engine suite. Its state is a file, because two processes share it: provider.ts creates
+// A fake ECS region for the engine suite. Its state is a file, because two processes share it: the provider creates
 // instances, and the program's quorum gate probes them. Consul is healthy on every running instance.
 
 export interface FakeInstance {
+  /** The server's name. The instance's own is in `properties`, and can change. */
   readonly name: string;
   address: string;
   status: "Running" | "Stopped";
@@ -32,15 +33,17 @@ export interface FakeInstance {
   installedVersion?: string;
   /** The user data that the instance was created with, in base64. */
   readonly userData?: string;
-  readonly roleName?: string | undefined;
+  roleName?: string | undefined;
   disks: string[];
   /** The user data that has replaced it, as text. */
   storedUserData?: string;
-  /** How often the provider has started the instance after a change, and how often that was a new image. */
+  /** How often the provider has started or rebooted the instance after a change. */
   providerStarts?: number;
-  imageChanges?: number;
   /** Set for a subscription instance. */
   paidUntil?: string;
+  renewal?: SimulatedInstance["renewal"];
+  /** Whatever else the provider reads, by the name of its output. */
+  properties: Readonly<Record<string, unknown>>;
 }
 
 export interface Region {
@@ -54,10 +57,8 @@ export interface Region {
   scriptOutputs?: Record<string, string>;
   /** Images and instance types that the region no longer offers, and addresses that something else uses. */
   unavailable?: string[];
-  /** Fails the provider's next update of an instance. */
-  throttlesNextUpdate?: boolean;
-  /** The IDs of the disks that were deleted outside Pulumi. */
-  deletedDisks?: string[];
+  /** The error code for the provider's next call of an action. */
+  failures?: Partial<Record<string, string>>;
   /** Kubernetes namespaces whose objects a refresh no longer finds. */
   deletedNamespaces?: string[];
   /** While this is set, the provider attaches disks, but does not report that to the engine. */
@@ -89,6 +90,18 @@ export function updateRegion<T>(file: string, update: (region: Region) => T): T 
   return result;
 }
 
+export function failNextCall(file: string, action: string, code: string): void {
+  updateRegion(file, (region) => (region.failures = { ...region.failures, [action]: code }));
+}
+
+export function throwIfCallFails(file: string, action: string): void {
+  const code = readRegion(file).failures?.[action];
+  if (code === undefined) return;
+
+  updateRegion(file, ({ failures = {} }) => Reflect.deleteProperty(failures, action));
+  throw new Error(`${action} Failed!!! ErrorCode: ${code}`);
+}
+
 /** Returns the region's log and clears it. */
 export function drainLog(file: string): string[] {
   return updateRegion(file, ({ log }) => log.splice(0));
@@ -102,14 +115,24 @@ export function setInstanceStatus(file: string, id: string, status: FakeInstance
   });
 }
 
+/** Changes an instance outside Pulumi. `properties` are added to the ones that it has. */
+export function editInstance(file: string, name: string, changes: Partial<FakeInstance>): void {
+  updateRegion(file, ({ instances }) => {
+    const instance = Object.values(instances).find((candidate) => candidate.name === name);
+    if (!instance) throw new Error(`the region has no instance ${name}`);
+    Object.assign(instance, changes, { properties: { ...instance.properties, ...changes.properties } });
+  });
+}
+
 export function listRecordedInstances(file: string): SimulatedInstance[] {
   const records = Object.entries(readRegion(file).instances);
-  return records.map(([id, { name, status, tags, address, paidUntil }]) => ({
+  return records.map(([id, { properties, status, tags, address, paidUntil, renewal }]) => ({
     id,
-    name,
+    name: String(properties.instanceName),
     status,
     tags,
     paidUntil,
+    renewal,
     addresses: [address],
   }));
 }

@@ -9,6 +9,7 @@ export const releases = [
   { commit: "7216899b", description: "before the controller" },
   { commit: "462ee582", description: "before the guard of application tokens" },
   { commit: "502ee5d0", description: "before disks could read as noise" },
+  { commit: "c228c951", description: "before a refresh worked with the real provider" },
 ] as const;
 
 export const previousRelease: string = (releases.at(-1) ?? releases[0]).commit;

@@ -68,17 +68,6 @@ export class MachineCloud extends SimulatedCloud {
     await this.power(id, "start");
   }
 
-  /** Catches up with a change for which the provider has stopped and started an instance. */
-  protected async restart(id: string, change: { address: string; hasNewImage: boolean }): Promise<void> {
-    const machine = this.getMachine(id);
-    const instance = { id, name: machine.name, status: "Running" } as const;
-
-    await this.setPower(instance, "stop");
-    if (change.hasNewImage) await machine.replaceSystemDisk();
-    if (change.address !== machine.address) await machine.setAddress(change.address);
-    await this.setPower(instance, "start");
-  }
-
   protected addInstance(id: string, machine: Machine): void {
     this.machinesById.set(id, machine);
     this.running.add(machine.name);
@@ -122,7 +111,7 @@ export class MachineCloud extends SimulatedCloud {
     this.pendingUserData.delete(id);
   }
 
-  private getMachine(id: string): Machine {
+  protected getMachine(id: string): Machine {
     const machine = this.machinesById.get(id);
     if (!machine) throw new ErrorResponse(404, "InvalidInstanceId.NotFound");
     return machine;

@@ -76,8 +76,6 @@ export interface DiskOptions {
   readonly serial: string;
   /** In MiB. */
   readonly size: number;
-  /** What the new disk reads as. Defaults to noise, which releases up to 0.6.1 reject. */
-  readonly content?: "noise" | "zeros" | undefined;
 }
 
 export interface MachineOptions {
@@ -496,10 +494,10 @@ export function findOrphanedResources(id: string): string[] {
   return found;
 }
 
-async function createDisk(sandbox: SandboxContext, { serial, size, content }: DiskOptions): Promise<Disk> {
+async function createDisk(sandbox: SandboxContext, { serial, size }: DiskOptions): Promise<Disk> {
   // The file name includes the ID, because the host sees only the path relative to the sandbox's tmpfs.
   const file = `${sandbox.directory}/disks/${sandbox.id}-${randomBytes(4).toString("hex")}`;
-  const create = content === "zeros" ? `truncate -s ${size}M "$1"` : `${printNoise(serial, size)} >"$1"`;
+  const create = `${printNoise(serial, size)} >"$1"`;
   const path = await sandbox.runInSandbox(`${create}; losetup --find --show "$1"`, file);
   return {
     serial,

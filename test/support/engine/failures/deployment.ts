@@ -1,6 +1,6 @@
 import type { UpOptions } from "@pulumi/pulumi/automation";
 import { equal } from "assert/strict";
-import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "fs";
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from "fs";
 import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
 import { shellQuote } from "../../../../lib/consul/commands";
@@ -8,7 +8,6 @@ import type { StoredResource } from "../../../../lib/update/guards/state";
 import { readClusterArgs } from "../../program/cluster-args";
 import { applyChange, Change } from "../../program/setting-changes";
 import { Project } from "../project";
-import { readRegion } from "../region";
 import { formatStackInit } from "../vault";
 import { getLockFile } from "./lock-store";
 import { Scenario } from "./scenario";
@@ -28,7 +27,6 @@ interface Launch {
 /** A stack that is deployed once. Every host can update it, and `reset` undoes that. */
 export class Deployment {
   readonly project: Project;
-  private region = "";
 
   constructor(
     private readonly stack: string,
@@ -38,7 +36,7 @@ export class Deployment {
   }
 
   async deploy(kubeconfig: string): Promise<void> {
-    const { workDir, pathDir, envVars, backend, regionFile } = this.project;
+    const { workDir, pathDir, envVars } = this.project;
     const plugin = `#!/bin/sh\nexec ${node} ${shellQuote(join(__dirname, "plugin.ts"))} "$@"\n`;
     writeFileSync(join(pathDir, "pulumi-resource-consul-alicloud"), plugin, { mode: 0o755 });
     writeFileSync(
@@ -53,16 +51,12 @@ export class Deployment {
     const { status, text } = await this.update({ host: "inline", args: this.getArgs(), isFirst: true });
     equal(status, 0, text);
 
-    cpSync(backend, `${backend}.deployed`, { recursive: true });
-    this.region = JSON.stringify(readRegion(regionFile));
+    this.project.saveDeployment();
   }
 
   reset(): void {
-    const { backend, regionFile } = this.project;
-    rmSync(backend, { recursive: true });
-    cpSync(`${backend}.deployed`, backend, { recursive: true });
-    writeFileSync(regionFile, this.region);
-    rmSync(getLockFile(regionFile), { force: true });
+    this.project.restoreDeployment();
+    rmSync(getLockFile(this.project.regionFile), { force: true });
   }
 
   getArgs(change: Change = {}): Scenario["args"] {

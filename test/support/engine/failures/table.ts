@@ -2,7 +2,7 @@
 // test/unit/components/failure-sites.test.ts fails if the source has a site that no row names.
 import type { Change } from "../../program/setting-changes";
 import type { Project } from "../project";
-import { readRegion, setInstanceStatus, updateRegion } from "../region";
+import { failNextCall, readRegion, setInstanceStatus, updateRegion } from "../region";
 import type { Behavior, Fault } from "./scenario";
 
 export interface Failure {
@@ -183,7 +183,7 @@ export const endings: Readonly<Record<string, Failure>> = {
   "an error of the provider": {
     ...rollout,
     isRoute: true,
-    prepare: ({ regionFile }) => updateRegion(regionFile, (region) => (region.throttlesNextUpdate = true)),
+    prepare: ({ regionFile }) => failNextCall(regionFile, "AddTags", "Throttling"),
     error: /Throttling/,
   },
   "an error of the user's own resource": {

@@ -37,6 +37,15 @@ describe("an instance change", () => {
     match(warnings.join("\n"), /^consul-2: .* 12-month subscription.* monthly refund quota.*$/);
   });
 
+  it("turns a renewal off only if the settings ask for that", () => {
+    const state = { ...prePaid, renewalStatus: "AutoRenewal" };
+    const check = (inputs: Record<string, unknown>) => checkPlannedChange({ server, state, inputs }, warn);
+
+    match(check({ renewalStatus: "Normal" }) ?? "", /would turn off the renewal.* `pulumi refresh`/);
+    equal(check({ renewalStatus: "AutoRenewal" }), undefined);
+    equal(check({ ...prePaid, renewalStatus: "Normal" }), undefined);
+  });
+
   it("is rejected if ECS does not offer the type for this instance, and suggests one that it does", async () => {
     match((await resize("ecs.g8y.large")) ?? "", /to ecs\.g8y\.large\. .* such as ecs\.g8i\.large/);
     equal(await resize("ecs.g8i.large"), undefined);
