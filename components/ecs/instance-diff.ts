@@ -45,11 +45,11 @@ const onlineInputs = new Set([
   "__defaults",
 ]);
 
-/** Inputs that only some deployments set. Removing one of these is a real change. */
-const optionalInputs = new Set(["keyName", "deploymentSetId"]);
+/** The provider resets these if they are not set. It keeps any other, such as keyName. */
+const resetInputs = ["deploymentSetId", "enableHighDensityMode"];
 
 /** The provider applies these to a stopped instance, and then starts it. */
-const offlineInputs = ["imageId", "instanceType", "privateIp", "vswitchId"];
+const offlineInputs = ["imageId", "instanceType", "privateIp", "vswitchId", "hostName", "enableHighDensityMode"];
 
 const maxFilesInPreview = 6;
 
@@ -61,7 +61,7 @@ export async function readInstanceDiff({
   return {
     oldTags: readTags(oldInputs),
     newTags: readTags(newInputs),
-    stoppingInputs: await findStoppingInputs(oldInputs, newInputs),
+    stoppingInputs: await findStoppingInputs({ ...oldInputs, ...oldOutputs }, newInputs),
     providerWillStart: await willProviderStart(oldOutputs, newInputs),
   };
 }
@@ -70,26 +70,25 @@ export function readTags(inputs: Inputs): Tags {
   return expandConfigTags((inputs.tags ?? {}) as Tags);
 }
 
-/** Lists the changed inputs for which the provider stops the instance, or may stop it. */
-export async function findStoppingInputs(oldInputs: Inputs, newInputs: Inputs): Promise<string[]> {
-  const keys = new Set([...Object.keys(oldInputs), ...Object.keys(newInputs)]);
+/**
+ * Lists the inputs for which the provider stops the instance, or may stop it.
+ * @param state the instance's outputs in Pulumi's state. The provider compares with these, not with the old inputs:
+ * they also have the drift that an earlier update has read, and what a failed one has changed.
+ */
+export async function findStoppingInputs(state: Inputs, newInputs: Inputs): Promise<string[]> {
   const stopping: string[] = [];
-  for (const key of keys) {
+  for (const key of new Set([...Object.keys(newInputs), ...resetInputs])) {
     if (onlineInputs.has(key)) continue;
-    const oldValue = await unwrapSecret(oldInputs[key]);
+    const oldValue = await unwrapSecret(state[key]);
     const newValue = await unwrapSecret(newInputs[key]);
 
-    // A refresh adds the cloud's defaults, such as autoRenewPeriod, to the old inputs. Their absence is not a change.
-    if (newValue === undefined && !optionalInputs.has(key)) continue;
-    if (stableJson([oldValue]) !== stableJson([newValue])) stopping.push(key);
+    const isReset = resetInputs.includes(key) && Boolean(oldValue);
+    if (newValue === undefined ? isReset : stableJson([oldValue]) !== stableJson([newValue])) stopping.push(key);
   }
   return stopping;
 }
 
-/**
- * Whether the provider is certain to start the instance at the end of this update, so that the hook may stop it.
- * @param state the instance's outputs in Pulumi's state. The provider compares with these, not with the old inputs.
- */
+/** Whether the provider is certain to start the instance at the end of this update, so that the hook may stop it. */
 async function willProviderStart(state: Inputs, newInputs: Inputs): Promise<boolean> {
   const changed = await findStoppingInputs(state, newInputs);
   return state.status === "Running" && changed.some((key) => offlineInputs.includes(key));

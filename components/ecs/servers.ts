@@ -70,7 +70,7 @@ interface ServerResources {
   readonly instance: Instance;
   readonly attachment: EcsDiskAttachment;
   readonly userData: pulumi.Output<UserData>;
-  /** Whether the instance in Pulumi's state matches the settings. It does not if `--target` excluded it. */
+  /** Whether the instance in Pulumi's state matches the settings. It does not if `--target` excluded it, or its update has read drift. */
   readonly upToDate: pulumi.Output<boolean>;
 }
 

@@ -110,6 +110,22 @@ describe("the prod-servers stack on ECS", function () {
     ]);
   });
 
+  it("passes the gate before it reverts a resize in the console, which an unrelated update has recorded", async () => {
+    for (const name of servers) editInstance(region, name, { properties: { instanceType: "ecs.g7.2xlarge" } });
+    await setConfig("consul:servers.tags.cost", "shared");
+    match(await project.expectSuccess(project.up), /consul-3: still different from the settings/);
+    drainEvents();
+
+    const text = await project.expectSuccess(preview);
+    for (const name of servers) match(text, new RegExp(`${name}: the instance will stop and start \\(instanceType\\)`));
+
+    await project.expectSuccess(project.up);
+    deepEqual(
+      drainEvents().filter((event) => /: (stop|provider (stopped|started))$/.test(event)),
+      servers.flatMap((name) => [`${name}: stop`, `${name}: provider started`]),
+    );
+  });
+
   it("rejects a change that would replace an instance, already in the preview", async () => {
     await setConfig("consul:servers.nodes[0].zone", "cn-shanghai-g");
 

@@ -106,7 +106,7 @@ describe("a server whose instance was deleted outside Pulumi", function () {
     const text = await project.expectSuccess(`${project.up} --target '**consul-consul-3'`);
 
     // consul-2 is not listed, because an earlier test gave it its own instance type.
-    match(text, /consul-1: not updated by this run; run `pulumi up` without --target/);
+    match(text, /consul-1: still different from the settings.* run `pulumi up` again, without --target/);
     await project.expectSuccess(project.up);
   });
 

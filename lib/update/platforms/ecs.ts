@@ -175,7 +175,7 @@ export async function prepareToStopInstance(
  * Ends when every server is a healthy voter with the target version and configuration. Repairs drift: a server whose
  * tags are current but which runs a different configuration is updated again.
  * @param userData for all servers, in the order of their names
- * @param updatedServers those that `--target` has not excluded
+ * @param updatedServers those that `--target` has not excluded, and whose instance has not drifted
  */
 export async function convergeServers(
   update: EcsUpdate,
@@ -192,7 +192,10 @@ export async function convergeServers(
 
   const excluded = names.filter((name) => !updatedServers.includes(name));
   if (excluded.length > 0) {
-    log.warn(`${excluded.join(", ")}: not updated by this run; run \`pulumi up\` without --target`);
+    log.warn(
+      `${excluded.join(", ")}: still different from the settings, because of --target or a change outside Pulumi; ` +
+        "run `pulumi up` again, without --target",
+    );
   }
 
   await repairManagementToken(update);

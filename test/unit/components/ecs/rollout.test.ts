@@ -444,6 +444,18 @@ describe("EcsRollout", () => {
         });
       }
 
+      for (const drift of [{ imageId: "m-2" }, { instanceType: "b" }, { enableHighDensityMode: true }]) {
+        it(`checks quorum before the provider reverts ${JSON.stringify(drift)}, although no input has changed`, async () => {
+          await updateFrom(drift, {});
+          deepEqual(cloud.log, [...probesBeforeStop, ...restartSteps("consul-1"), ...stopSteps("consul-1")]);
+        });
+      }
+
+      it("runs no commands if the inputs only adopt the drift, or leave out a computed value", async () => {
+        await updateFrom({ instanceType: "b", keyName: "b", deploymentSetId: "" }, { instanceType: "b" });
+        deepEqual(cloud.log, []);
+      });
+
       it("only validates the configuration for a new address, which takes effect at the boot", async () => {
         await updateFrom({}, { privateIp: "b" });
 
@@ -467,7 +479,6 @@ describe("EcsRollout", () => {
 
       it("does not stop an instance that the provider would not start", async () => {
         await updateFrom({}, { keyName: "b" });
-        await updateFrom({ instanceType: "b" }, { instanceType: "b" });
         await updateFrom({ status: "Stopped" }, { instanceType: "b" });
         deepEqual(cloud.filterLog("stop"), []);
       });
@@ -1407,7 +1418,7 @@ describe("EcsRollout", () => {
       await converge(createRollout(noWait), [true, false, true]);
 
       deepEqual(cloud.log, [probeAll]);
-      equal(messages.at(-1), "consul-2: not updated by this run; run `pulumi up` without --target");
+      match(messages.at(-1) ?? "", /^consul-2: still different from the settings.* again, without --target$/);
     });
 
     it("warns about a lost server that gate.skip lists, and continues without it", async () => {
