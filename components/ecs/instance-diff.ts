@@ -48,9 +48,6 @@ const onlineInputs = new Set([
 /** The provider resets these if they are not set. It keeps any other, such as keyName. */
 const resetInputs = ["deploymentSetId", "enableHighDensityMode"];
 
-/** The provider applies these to a stopped instance, and then starts it. */
-const offlineInputs = ["imageId", "instanceType", "privateIp", "vswitchId", "hostName", "enableHighDensityMode"];
-
 const maxFilesInPreview = 6;
 
 export async function readInstanceDiff({
@@ -62,7 +59,6 @@ export async function readInstanceDiff({
     oldTags: readTags(oldInputs),
     newTags: readTags(newInputs),
     stoppingInputs: await findStoppingInputs({ ...oldInputs, ...oldOutputs }, newInputs),
-    providerWillStart: await willProviderStart(oldOutputs, newInputs),
   };
 }
 
@@ -86,12 +82,6 @@ export async function findStoppingInputs(state: Inputs, newInputs: Inputs): Prom
     if (newValue === undefined ? isReset : stableJson([oldValue]) !== stableJson([newValue])) stopping.push(key);
   }
   return stopping;
-}
-
-/** Whether the provider is certain to start the instance at the end of this update, so that the hook may stop it. */
-async function willProviderStart(state: Inputs, newInputs: Inputs): Promise<boolean> {
-  const changed = await findStoppingInputs(state, newInputs);
-  return state.status === "Running" && changed.some((key) => offlineInputs.includes(key));
 }
 
 /** A resource hook receives secret inputs as outputs. */

@@ -9,8 +9,13 @@ export interface InstanceDiff {
   readonly newTags: Tags;
   /** The changed inputs that make the provider stop the instance. */
   readonly stoppingInputs: readonly string[];
-  /** Whether the provider is certain to start the instance afterwards. */
-  readonly providerWillStart: boolean;
+}
+
+/** The provider applies these to a stopped instance. For a key pair, it only reboots the instance. */
+const offlineInputs = ["imageId", "instanceType", "privateIp", "vswitchId", "hostName", "enableHighDensityMode"];
+
+export function needsStoppedInstance({ stoppingInputs }: InstanceDiff): boolean {
+  return stoppingInputs.some((input) => offlineInputs.includes(input));
 }
 
 export function getUpdateEffect(oldTags: Tags, newTags: Tags, stoppingInputs: readonly string[]): UpdateEffect {

@@ -50,7 +50,9 @@ export async function readStoredUserData({ cloud }: EcsUpdate, { id }: Host): Pr
 
 /** False for an instance that someone else has stopped. */
 export async function isStoppedByUpdate(update: EcsUpdate, host: Host): Promise<boolean> {
-  return host.status === "Stopped" && (await readStoredUserData(update, host))?.isStoppedByUpdate === true;
+  if (host.status !== "Stopped") return false;
+
+  return update.stoppedServers.has(host.name) || (await readStoredUserData(update, host))?.isStoppedByUpdate === true;
 }
 
 /** The settings allow this only in Kubernetes, where it lets an update replace pods that cannot become healthy. */

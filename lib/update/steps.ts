@@ -50,7 +50,7 @@ export const steps = {
   }),
   startStoppedInstance: defineStep({
     title: "Start an instance",
-    when: "A failed update has left it stopped",
+    when: "An update has left it stopped",
     lock: "required",
     apply: startStoppedInstance,
   }),

@@ -62,6 +62,8 @@ export interface EcsUpdate extends RemoteUpdate {
   readonly settings: UpdateSettings & { readonly downloadMirror: string; readonly downloadSha256: string };
   /** A server's desired user data. Undefined while it depends on a resource that the update has not reached. */
   readonly getUserData: (server: string) => Promise<UserData | undefined>;
+  /** The servers whose instances this update has stopped. Their user data says so too, but a new image may drop it. */
+  readonly stoppedServers: Set<string>;
   /** A server's new certificate and its private key, in PEM. */
   readonly getCertificate: (server: string) => Promise<string | undefined>;
 }

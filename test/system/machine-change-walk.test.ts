@@ -128,7 +128,7 @@ describe("every kind of change, on instances in prod", function () {
       match(await failUp(), /InvalidPrivateIpAddress.Duplicated/, "a retry must reach the provider");
 
       revert();
-      match(await up(), /starting consul-2 \(\S+\), which a failed update has left stopped/);
+      match(await up(), /starting consul-2 \(\S+\), which an update has left stopped/);
       setUnavailable();
     });
 
@@ -138,7 +138,7 @@ describe("every kind of change, on instances in prod", function () {
       match(await failUp(), /NoStock/);
 
       revert();
-      match(await up(), /starting consul-1 \(\S+\), which a failed update has left stopped/);
+      match(await up(), /starting consul-1 \(\S+\), which an update has left stopped/);
       setUnavailable();
     });
 

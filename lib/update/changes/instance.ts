@@ -257,8 +257,8 @@ async function changePowerState(update: EcsUpdate, server: string, action: "stop
 }
 
 /**
- * Stops an instance for the provider, which then starts it with this user data. The provider's own stop may release the
- * instance's capacity, and there may be none left to start it again.
+ * Stops an instance for the provider, whose own stop may release its capacity. The provider starts it with this user data
+ * if it is `Running` in the state. Otherwise the next quorum gate does.
  */
 export async function stopInstance(update: EcsUpdate, server: string, userData: UserData): Promise<void> {
   const instance = await findHost(update.transport, server);
@@ -267,6 +267,7 @@ export async function stopInstance(update: EcsUpdate, server: string, userData: 
   update.log.progress(`${server}: stopping the instance`);
   const rejection = await storeWhileRunning(update, instance, encoded);
   await changePowerState(update, server, "stop");
+  update.stoppedServers.add(server);
   if (rejection) await update.cloud.storeUserData(instance.id, encoded);
 }
 

@@ -18,7 +18,7 @@ export function repairInstance(update: EcsUpdate, server: string, userData: User
 
 export async function startStoppedInstance(update: EcsUpdate, instance: Host, userData: UserData): Promise<void> {
   const { id, name } = instance;
-  update.log.warn(`starting ${name} (${id}), which a failed update has left stopped`);
+  update.log.warn(`starting ${name} (${id}), which an update has left stopped`);
 
   try {
     await startInstance(update, instance, userData);

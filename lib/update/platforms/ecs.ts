@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from "timers/promises";
 import { certificateDates } from "../../consul/commands";
 import { isConsulDown } from "../../consul/quorum";
-import { getUpdateEffect, InstanceDiff } from "../../instance/diff";
+import { getUpdateEffect, InstanceDiff, needsStoppedInstance } from "../../instance/diff";
 import { getInstanceLayout } from "../../consul/config/instance-layout";
 import type { Tags } from "../../instance/tags";
 import type { UserData } from "../../instance/user-data";
@@ -31,7 +31,7 @@ import {
 
 /** @param userData returns the desired user data, by server */
 export function createEcsUpdate(
-  args: Omit<EcsUpdate, "gate" | "certificates" | "getUserData"> & CertificateMonitorArgs,
+  args: Omit<EcsUpdate, "gate" | "certificates" | "getUserData" | "stoppedServers"> & CertificateMonitorArgs,
   userData: ReadonlyMap<string, () => Promise<UserData>>,
 ): EcsUpdate {
   const certificates = new CertificateMonitor(args, certificateDates);
@@ -46,7 +46,7 @@ export function createEcsUpdate(
     return Promise.race([userData.get(server)?.(), timeout]).finally(() => timer.abort());
   }
 
-  const update: EcsUpdate = { ...args, certificates, gate, getUserData };
+  const update: EcsUpdate = { ...args, certificates, gate, getUserData, stoppedServers: new Set() };
   return update;
 }
 
@@ -138,7 +138,7 @@ export async function updateServer(
     if (!appliesAtBoot) await runStep(update, steps.configureInstance, server, userData, mode, passGate);
     else if (!isDown) await runStep(update, steps.validateUserData, server, userData);
 
-    const mustStop = appliesAtBoot || (effect === "stop" && diff.providerWillStart);
+    const mustStop = appliesAtBoot || needsStoppedInstance(diff);
     if (mustStop) await runStep(update, steps.stopInstance, server, userData);
   } catch (error) {
     // A server in gate.skip must not hold up the rollout. Later runs check its configuration again.

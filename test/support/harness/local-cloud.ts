@@ -96,8 +96,12 @@ export class LocalCloud extends SimulatedCloud {
     this.storedUserData.set(name, userData);
   }
 
-  protected setPower({ id }: SimulatedInstance, action: PowerAction): Promise<void> {
-    return Promise.reject(new Error(`cannot ${action} ${id}: a local process does not support power actions`));
+  protected async setPower({ name }: SimulatedInstance, action: PowerAction): Promise<void> {
+    if (action !== "start") await this.cluster.stopNode(name);
+    if (action === "stop") return;
+
+    this.cluster.start(name);
+    this.recordStart(name);
   }
 
   private get aclDir(): string {

@@ -27,7 +27,7 @@ export async function createInstance(regionFile: string, id: string, inputs: Pro
 
     const tags = (inputs.tags ?? {}) as Tags;
     const instance: FakeInstance = {
-      name: "",
+      name: String(inputs.instanceName),
       address: "",
       status: "Running",
       tags,
@@ -58,14 +58,13 @@ export function readInstance(regionFile: string, id: string, state: Properties):
   const instance = readRegion(regionFile).instances[id];
   if (!instance) return undefined;
 
-  const { name, address, status, tags, roleName = "", paidUntil, storedUserData, properties } = instance;
+  const { address, status, tags, roleName = "", paidUntil, storedUserData, properties } = instance;
   return {
     ...pick(state, writeOnlyInputs),
     keyName: "",
     ...properties,
     ...readRenewal(instance),
     id,
-    instanceName: name,
     privateIp: address,
     status,
     tags,
@@ -92,13 +91,14 @@ export function updateInstance(
   inputs: Properties,
   changes: readonly string[],
 ): Properties {
+  const planned = applyChanges(state, inputs, changes);
   const applied: string[] = [];
 
   function edit(change: (instance: FakeInstance, log: (event: string) => void) => void): void {
     updateRegion(regionFile, ({ instances, log }) => {
       const instance = instances[id];
       if (!instance) throw new Error("ErrorCode: InvalidInstanceId.NotFound");
-      change(instance, (event) => log.push(`${String(inputs.instanceName)}: provider ${event}`));
+      change(instance, (event) => log.push(`${instance.name}: provider ${event}`));
     });
   }
 
@@ -110,7 +110,7 @@ export function updateInstance(
     const { unavailable = [] } = readRegion(regionFile);
     edit((instance) => {
       for (const key of changed) validateChange(instance, key, inputs[key], unavailable);
-      writeInputs(instance, { ...state, ...inputs }, changed);
+      writeInputs(instance, planned, changed);
     });
     applied.push(...changed.filter((key) => key !== "imageId"));
   }
@@ -137,6 +137,8 @@ export function updateInstance(
         instance.status = "Stopped";
       });
       call("ReplaceSystemDisk", "imageId");
+      // ECS does not promise that user data survives this.
+      if (changes.includes("imageId")) edit((instance) => (instance.storedUserData = ""));
       call("ModifyInstanceVpcAttribute", "vswitchId", "privateIp");
       call("ModifyInstanceSpec", "instanceType");
       call("ModifyInstanceAttribute", "enableHighDensityMode");
@@ -162,7 +164,7 @@ export function updateInstance(
   } catch (cause) {
     throw new PartialFailure(id, applyChanges(state, inputs, applied), cause);
   }
-  return readInstance(regionFile, id, applyChanges(state, inputs, changes)) ?? {};
+  return readInstance(regionFile, id, planned) ?? {};
 }
 
 function isRunning(regionFile: string, id: string): boolean {
@@ -185,9 +187,6 @@ function writeInputs(instance: FakeInstance, inputs: Properties, keys: readonly 
   for (const key of keys) {
     const value = inputs[key];
     switch (key) {
-      case "instanceName":
-        instance.name = String(value);
-        break;
       case "privateIp":
         instance.address = String(value);
         break;

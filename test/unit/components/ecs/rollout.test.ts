@@ -385,7 +385,7 @@ describe("EcsRollout", () => {
     it("applies the configuration even if another change stops the instance", async () => {
       await update(createRollout(), "consul-1", {}, { imageId: "m-2" });
 
-      deepEqual(cloud.log, [...probesBeforeStop, ...restartSteps("consul-1")]);
+      deepEqual(cloud.log, [...probesBeforeStop, ...restartSteps("consul-1"), ...stopSteps("consul-1")]);
     });
 
     it("ignores the defaults that a refresh adds to the old inputs", async () => {
@@ -410,15 +410,8 @@ describe("EcsRollout", () => {
       deepEqual(cloud.log, []);
     });
 
-    it("checks quorum for every change that stops the instance, and for unknown inputs", async () => {
-      for (const change of [
-        { imageId: "m-2" },
-        { instanceType: "b" },
-        { vswitchId: "b" },
-        { hostName: "b" },
-        { keyName: "b" },
-        { somethingNew: 1 },
-      ]) {
+    it("checks quorum for a reboot, and for unknown inputs", async () => {
+      for (const change of [{ keyName: "b" }, { somethingNew: 1 }]) {
         cloud.clearLog();
         await update(createRollout(), "consul-1", { tags: desiredTags }, change);
         deepEqual(cloud.log, [...probesBeforeStop, ...restartSteps("consul-1")], JSON.stringify(change));
@@ -437,7 +430,7 @@ describe("EcsRollout", () => {
             newInputs: { ...inputs, ...change },
           });
 
-      for (const input of ["imageId", "instanceType", "vswitchId"]) {
+      for (const input of ["imageId", "instanceType", "vswitchId", "hostName"]) {
         it(`stops the instance for a new ${input} itself, to keep its capacity`, async () => {
           await updateFrom({}, { [input]: "b" });
           deepEqual(cloud.log, [...probesBeforeStop, ...restartSteps("consul-1"), ...stopSteps("consul-1")]);
@@ -477,9 +470,8 @@ describe("EcsRollout", () => {
         deepEqual(cloud.log.slice(-3), [...stopSteps("consul-1"), "store on consul-1"]);
       });
 
-      it("does not stop an instance that the provider would not start", async () => {
+      it("does not stop an instance that the provider only reboots", async () => {
         await updateFrom({}, { keyName: "b" });
-        await updateFrom({ status: "Stopped" }, { instanceType: "b" });
         deepEqual(cloud.filterLog("stop"), []);
       });
 

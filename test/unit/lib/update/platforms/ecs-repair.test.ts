@@ -157,7 +157,7 @@ describe("the repair of ECS servers", () => {
 
   function change(server: string, stoppingInputs: string[] = [], update = createUpdate()): Promise<void> {
     const oldTags = { ...getConfigTags(failed), "consul-version": serverVersion };
-    const diff = { oldTags, newTags: getConfigTags(desired), stoppingInputs, providerWillStart: true };
+    const diff = { oldTags, newTags: getConfigTags(desired), stoppingInputs };
     return updateServer(update, server, diff, desired);
   }
 
@@ -286,12 +286,7 @@ describe("the repair of ECS servers", () => {
     const newTags = getConfigTags(desired);
     const oldTags = { ...newTags, "consul-config": "earlier" };
 
-    await updateServer(
-      createUpdate(),
-      "consul-2",
-      { oldTags, newTags, stoppingInputs: [], providerWillStart: false },
-      desired,
-    );
+    await updateServer(createUpdate(), "consul-2", { oldTags, newTags, stoppingInputs: [] }, desired);
     deepEqual(cloud.changes, ["start consul-2"]);
   });
 
