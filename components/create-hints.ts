@@ -3,8 +3,8 @@ import { findKmsFix } from "../lib/alicloud/kms";
 import { formatCommand, formatDocsPath } from "../lib/util/hints";
 import { suggestRamPrefix } from "../settings/backups";
 
-/** Errors from Kubernetes, ECS (RunInstances), RAM and OSS for a name or an IP address that is already in use. */
-const conflictError = /already ?exist|already allocated|AlreadyUsed|Duplicated/i;
+/** Errors from Kubernetes, ECS (RunInstances), RAM, OSS and its provider for a name or an IP address that is in use. */
+const conflictError = /already ?exist|already allocated|AlreadyUsed|Duplicated|bucket name: \S+ is not available/i;
 
 /** Errors from ECS for an image or instance type that does not exist or is out of stock (docs/contributing/assumptions/cloud.md). */
 const unavailableError = /InvalidImageId|InvalidResourceType|InvalidInstanceType|NoStock|NotOnSale/;

@@ -9,6 +9,7 @@ import { createInjectionPreflight } from "../components/kubernetes/injection-gua
 import { createNamespacePreflight } from "../components/kubernetes/namespace-guard";
 import { createTokenPreflight } from "../components/kubernetes/token-guard";
 import { releaseLockAfter } from "../components/lifecycle";
+import { createIncompleteCreatePreflight } from "../components/incomplete-create-guard";
 import { createProtectionPreflight } from "../components/protection-guard";
 import { getOperation } from "../components/pulumi/run";
 import { failUpdateOnRejection } from "../components/pulumi/rejections";
@@ -107,6 +108,7 @@ function listPreflights({ settings, cluster }: Stack, servers: Servers): Preflig
     cluster && createControllerPreflight(cluster),
     cluster && createNamespacePreflight(cluster),
     createTokenPreflight(settings, cluster),
+    createIncompleteCreatePreflight(settings),
     servers.preflight,
     // Last, because the others have more specific advice.
     createProtectionPreflight(settings),

@@ -15,6 +15,8 @@ export interface StoredResource {
   /** Whether it has been replaced. The next successful update deletes it. */
   readonly delete?: boolean;
   readonly protect?: boolean;
+  /** Set if its last create or update failed halfway. */
+  readonly initErrors?: readonly string[];
   readonly retainOnDelete?: boolean;
   readonly inputs?: Properties;
   readonly outputs?: Properties;

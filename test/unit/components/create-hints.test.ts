@@ -73,7 +73,8 @@ describe("formatCreateHint", () => {
       {
         type: "alicloud:oss/bucket:Bucket",
         inputs: { bucket: "taken" },
-        error: "BucketAlreadyExists",
+        error:
+          '[ERROR] The specified bucket name: "taken" is not available. The bucket namespace is shared by all users',
         expected: /Do not delete it\. .*replace taken with another name/,
       },
     ];

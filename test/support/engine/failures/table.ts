@@ -33,6 +33,12 @@ async function refreshWithoutNamespace(project: Project): Promise<void> {
   await project.expectSuccess("pulumi refresh --yes --skip-preview");
 }
 
+async function forgetDiskOutputs(project: Project): Promise<void> {
+  const disks = '(.deployment.resources[] | select(.type | endswith(":EcsDisk")))';
+  const edit = `${disks} += { outputs: {}, protect: true, initErrors: ["Throttling"] }`;
+  await project.expectSuccess(`pulumi stack export | jq '${edit}' | pulumi stack import`);
+}
+
 async function loseServer(project: Project): Promise<void> {
   updateRegion(project.regionFile, ({ instances }) =>
     Reflect.deleteProperty(instances, Object.keys(instances)[0] ?? ""),
@@ -110,6 +116,11 @@ export const failures: Readonly<Record<string, Failure>> = {
     prepare: (project) => project.expectSuccess("pulumi state protect --all --yes"),
     change: { apps: undefined },
     error: /would delete protected resources/,
+  },
+  "a disk whose creation failed halfway": {
+    sites: ["components/incomplete-create-guard.ts preflight"],
+    prepare: forgetDiskOutputs,
+    error: /failed halfway through creating/,
   },
   "the preflight of the instances": inPreflight("components/ecs/preflight.ts", "servers"),
   "the preflight of the cache": inPreflight("components/kubernetes/cache-guard.ts", "cache"),
