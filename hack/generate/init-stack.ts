@@ -28,20 +28,24 @@ const additions = `  # Added by \`npm run expected\`, which generates this file 
 `;
 
 /** Runs `init` against the fake account. */
-export async function generateInitStackFile(): Promise<string> {
+export async function listInitStackFiles(stack: string, ...flags: string[]): Promise<InitReport["stacks"]> {
   const fake = await startFakeAlicloud(createAccount(region));
-  const options = ["--region", region, "--cluster", ackClusterId, "--environment", "prod", "--dry-run", "--json"];
+  const options = ["--region", region, "--cluster", ackClusterId, ...flags, "--dry-run", "--json"];
 
   try {
-    const { stdout } = await promisify(execFile)(process.execPath, ["cli/bin.js", "init", initStack, ...options], {
+    const { stdout } = await promisify(execFile)(process.execPath, ["cli/bin.js", "init", stack, ...options], {
       cwd: programDir,
       env: { ...process.env, ...fake.env },
     });
-    const { stacks } = JSON.parse(stdout) as InitReport;
-    return stacks.map(({ content }) => content).join("") + additions;
+    return (JSON.parse(stdout) as InitReport).stacks;
   } finally {
     fake.stop();
   }
+}
+
+export async function generateInitStackFile(): Promise<string> {
+  const stacks = await listInitStackFiles(initStack, "--environment", "prod");
+  return stacks.map(({ content }) => content).join("") + additions;
 }
 
 /** Runs the program with the committed file. */
