@@ -209,11 +209,11 @@ const fields = z.strictObject({
     ),
   roleName: text("a RAM role name of at most 64 characters, not an ARN", /^[\w.-]{1,64}$/)
     .optional()
-    .describe("Name of the RAM role to attach to the instances."),
+    .describe("Name of the RAM role to attach to the instances. As with `keyName`, removing it detaches nothing."),
   keyName: text("a key pair name of 2 to 128 characters that starts with a letter", /^[^\s\d:_.-][^\s/]{1,127}$/)
     .optional()
     .describe(
-      "Name of the SSH key pair. If not set, SSH login is not possible. The security group does not open port 22 in either case.",
+      "Name of the SSH key pair. The security group does not open port 22. If you remove it, existing instances keep the key pair, and `pulumi up` prints how to detach it.",
     ),
   tags: tags.default({}).describe("Tags to add to the instances, disks, security group and bucket."),
   ui: flag.default(false).describe("Serves the Consul UI over HTTPS to `servers.allowedCidrs.api`."),

@@ -3,7 +3,7 @@
 import * as pulumi from "@pulumi/pulumi";
 import { createEcsTransport, EcsTransportArgs } from "../../lib/alicloud/ecs-transport";
 import type { Transport } from "../../lib/transport/transport";
-import { ClusterState, listStored } from "../../lib/update/guards/state";
+import { ClusterState, findStoredInstance, listStored } from "../../lib/update/guards/state";
 import { formatDocsPath } from "../../lib/util/hints";
 import { isUpdating } from "../lifecycle";
 import { resolveIfKnown, resolveOutput, waitUntilRegistered } from "../pulumi/resolve-output";
@@ -14,7 +14,7 @@ export interface Ownership {
   readonly transport: Transport;
   /** @throws if the stack is new, but its servers exist */
   readonly load: (state: ClusterState) => Promise<void>;
-  readonly add: (id: string) => void;
+  readonly add: (server: string, id: string) => void;
 }
 
 /** @param parent is registered after the preflights, even if they could not read the state */
@@ -24,12 +24,22 @@ export function trackOwnership(
   parent: pulumi.Resource,
 ): Ownership {
   const ids = new Set<string>();
+  const idsByServer = new Map<string, string>();
   let onLoaded = (): void => undefined;
   const loaded = new Promise<void>((resolve) => (onLoaded = resolve));
   waitUntilRegistered(parent).then(onLoaded, onLoaded);
 
+  function add(server: string, id: string): void {
+    ids.add(id);
+    idsByServer.set(server, id);
+  }
+
   async function load(state: ClusterState): Promise<void> {
     for (const id of state.instanceIds) ids.add(id);
+    for (const server of args.servers) {
+      const id = findStoredInstance(state, server)?.id;
+      if (id !== undefined) add(server, id);
+    }
     onLoaded();
 
     // An interrupted update can leave an instance that is not in the state, but only after it has stored the group.
@@ -39,8 +49,8 @@ export function trackOwnership(
   }
 
   const ownIds = isUpdating() && !getRun().isMocked ? loaded.then(() => ids) : undefined;
-  const transport = createEcsTransport({ ...args, vpcId: resolveOutput(vpcId), ownIds });
-  return { transport, load, add: (id) => void ids.add(id) };
+  const transport = createEcsTransport({ ...args, vpcId: resolveOutput(vpcId), ownIds, idsByServer });
+  return { transport, load, add };
 }
 
 async function rejectExistingServers(

@@ -1,6 +1,8 @@
 import * as pulumi from "@pulumi/pulumi";
 import { findMovedServers, formatPlacementTag, ServerPlacement } from "../../lib/instance/placement";
 import { fingerprint, splitFingerprints } from "../../lib/consul/config/secrets";
+import { ClusterState, findStoredInstance, getName, readInput } from "../../lib/update/guards/state";
+import { getEcsResourceNames } from "../../lib/update/resource-names";
 import { formatCommand, formatDocsPath } from "../../lib/util/hints";
 import { EcsServersSettings } from "../../settings";
 import { createHook } from "../lifecycle";
@@ -19,6 +21,8 @@ type Change = Pick<pulumi.ResourceHookArgs, "oldInputs">;
 export interface PlacementGuard {
   readonly tags: Record<string, string>;
   readonly beforeUpdate: pulumi.ResourceHook;
+  /** Call it before the hook runs. Without the state, any change of a placement counts as a replacement. */
+  readonly load: (state: ClusterState) => void;
   /** The part of the hook that sends no request. */
   readonly check: (group: Change) => void;
   /** The servers whose instance or disk the update would replace. */
@@ -48,10 +52,15 @@ export function createPlacementGuard(
     dataDiskKey: settings.dataDisk.kmsKeyId,
   }));
 
+  let toCompare = placements;
+  const load = (state: ClusterState): void => {
+    toCompare = placements.filter((placement) => !isInPlace(state, placement));
+  };
+
   const findReplaced = ({ oldInputs }: Change): Record<"moved" | "newlyEncrypted", string[]> => {
     const { tags = {} } = (oldInputs ?? {}) as { tags?: Record<string, string> };
     return {
-      moved: findMovedServers(tags[placementTagKey] ?? "", placements),
+      moved: findMovedServers(tags[placementTagKey] ?? "", toCompare),
       newlyEncrypted: findNewlyEncrypted(tags[unencryptedTagKey] ?? "", settings),
     };
   };
@@ -72,7 +81,20 @@ export function createPlacementGuard(
   });
 
   const tags = { [placementTagKey]: formatPlacementTag(placements), ...getUnencryptedTag(settings) };
-  return { tags, beforeUpdate, check, listReplaced };
+  return { tags, beforeUpdate, load, check, listReplaced };
+}
+
+/** The provider compares with the outputs, so settings that follow a change in the console replace nothing. */
+function isInPlace(state: ClusterState, { name, zone, systemDiskCategory, dataDiskKey }: ServerPlacement): boolean {
+  const instance = findStoredInstance(state, name)?.outputs;
+  const diskName = getEcsResourceNames(state.name).dataDisk(name);
+  const disk = state.resources.find((resource) => getName(resource) === diskName);
+
+  return (
+    instance?.availabilityZone === zone &&
+    instance.systemDiskCategory === systemDiskCategory &&
+    readInput(disk, "kmsKeyId") === dataDiskKey
+  );
 }
 
 function rejectReplacement(change: string, servers: readonly string[], lost: readonly string[]): void {

@@ -7,6 +7,7 @@ import type { Preflight } from "../update-guard";
 import { readTags } from "./instance-diff";
 import type { Ownership } from "./ownership";
 import { PlacementGuard } from "./placement-guard";
+import { describeRemovedInputs } from "./removed-inputs";
 import type { Renewals } from "./renewal";
 import { EcsRollout } from "./rollout";
 
@@ -19,7 +20,7 @@ interface Parts {
 
 /** The checks in the hooks of the security group and the instances. It also passes the state to the parts that need it. */
 export function createEcsPreflight(
-  servers: EcsServersSettings,
+  { servers, roleName }: { readonly servers: EcsServersSettings; readonly roleName: unknown },
   { placement, rollout, ownership, renewals }: Parts,
 ): Preflight {
   const { update } = rollout;
@@ -33,6 +34,10 @@ export function createEcsPreflight(
     await ownership.load(state);
     if (!servers.subscription) await renewals.load(state, update.transport.names);
 
+    for (const warning of describeRemovedInputs(state, { keyName: servers.keyName, roleName }))
+      update.log.warn(warning);
+
+    placement.load(state);
     const group = { oldInputs: listStored(state, "SecurityGroup", "sg")[0]?.inputs };
     placement.check(group);
 

@@ -67,6 +67,7 @@ interface Context extends EcsServersArgs {
 }
 
 interface ServerResources {
+  readonly name: string;
   readonly instance: Instance;
   readonly attachment: EcsDiskAttachment;
   readonly userData: pulumi.Output<UserData>;
@@ -122,7 +123,12 @@ export function createEcsServers(
   const renewals = trackRenewals(cloud, parent);
   const context = { ...args, name, parent, rollout, renewals, securityGroup, deploymentSet, tags };
   const resources = createServersInOrder(context);
-  for (const { instance } of resources) resolveOutput(instance.id).then(ownership.add, () => undefined);
+  for (const { name: server, instance } of resources) {
+    resolveOutput(instance.id).then(
+      (id) => ownership.add(server, id),
+      () => undefined,
+    );
+  }
 
   const ready = rollout.converge(
     resources.map(({ upToDate }) => upToDate),
@@ -131,7 +137,7 @@ export function createEcsServers(
   return {
     transport,
     lock,
-    preflight: createEcsPreflight(servers, { placement: guard, rollout, ownership, renewals }),
+    preflight: createEcsPreflight(args, { placement: guard, rollout, ownership, renewals }),
     exist: pulumi.output<pulumi.Resource[]>([parent]),
     ready: ready.apply((): pulumi.Resource[] => [parent]),
     retire: (after) => rollout.retireCredentials(pulumi.all([ready, after])),
@@ -229,8 +235,9 @@ function createServer(
         beforeUpdate: [rollout.createUpdateHook(node.name, userData)],
       },
       // userData: the hook applies it while the instance runs, whereas the provider would stop the instance.
+      // dedicatedHostId: the provider would replace an instance that was moved to a dedicated host in the console.
       // systemDiskEncrypted: opting out applies to a new instance, and must not replace one that is already encrypted.
-      ignoreChanges: ["userData", ...(node.systemDiskEncrypted ? [] : ["systemDiskEncrypted"])],
+      ignoreChanges: ["userData", "dedicatedHostId", ...(node.systemDiskEncrypted ? [] : ["systemDiskEncrypted"])],
       additionalSecretOutputs: ["userData"],
       customTimeouts: { create: "20m", update: "20m", delete: "20m" },
     },
@@ -251,7 +258,7 @@ function createServer(
       return hardwareMatches && expandConfigTags(actualTags)["consul-config"] === config;
     });
 
-  return { instance, attachment, userData, upToDate };
+  return { name: node.name, instance, attachment, userData, upToDate };
 }
 
 function createDataDisk(node: NodeSettings, context: Context): EcsDisk {

@@ -7,6 +7,11 @@ export interface Cloud {
   /** Lists the instances in a VPC that have the tag. */
   machines(vpcId: string, tag: { readonly key: string; readonly value: string }): Promise<Host[]>;
   /**
+   * An offline cloud does not implement this.
+   * @returns undefined if the instance does not exist
+   */
+  findInstance?(id: string): Promise<Host | undefined>;
+  /**
    * Runs a command as root on each instance and returns its standard output, which is never truncated. A failure on an
    * instance is returned as its result, not thrown.
    * @param timeoutSeconds defaults to 120

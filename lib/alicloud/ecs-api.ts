@@ -25,6 +25,7 @@ export function ecsApi(config: CloudConfig, client: EcsClient = createEcsClient(
   return {
     machines: (vpcId, { key, value }) =>
       listInstances(client, { RegionId: region, VpcId: vpcId, Tag: [{ Key: key, Value: value }] }),
+    findInstance: (id) => describeInstance(client, region, id).then((instance) => instance && toHost(instance)),
     run: (ids, command, timeoutSeconds = defaultTimeoutSeconds) => runCommand(invoke, ids, command, timeoutSeconds),
     storeUserData: (id, userData) => storeUserData(client, id, userData),
     readUserData: (id) => readUserData(client, region, id),

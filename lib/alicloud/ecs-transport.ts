@@ -3,13 +3,15 @@ import { Host, Transport } from "../transport/transport";
 import { formatDocsPath } from "../util/hints";
 
 export interface EcsTransportArgs {
-  readonly cloud: Pick<Cloud, "machines" | "run">;
+  readonly cloud: Pick<Cloud, "machines" | "findInstance" | "run">;
   readonly servers: readonly string[];
   readonly vpcId: string | Promise<string>;
   /** Finds the servers' instances, together with their names. */
   readonly tag: { readonly key: string; readonly value: string };
   /** If set, any other instance counts as missing, so that nothing is sent to it. The set may grow. */
   readonly ownIds?: Promise<ReadonlySet<string>> | undefined;
+  /** Finds an instance that has lost its name or its tag, which only an update can restore. The map may grow. */
+  readonly idsByServer?: ReadonlyMap<string, string>;
 }
 
 /** See "Cloud Assistant" in docs/contributing/assumptions/cloud.md. */
@@ -18,7 +20,13 @@ const outdatedAssistantHint =
   "tokens: set consul:servers.metadataTokens to optional";
 
 /** Creates a transport that reaches servers on ECS through Cloud Assistant, so it needs no route into the VPC. */
-export function createEcsTransport({ cloud, servers, vpcId, tag, ownIds }: EcsTransportArgs): Transport {
+export function createEcsTransport({ cloud, servers, vpcId, tag, ownIds, idsByServer }: EcsTransportArgs): Transport {
+  async function findById(server: string): Promise<Host[]> {
+    const id = idsByServer?.get(server);
+    const instance = id === undefined ? undefined : await cloud.findInstance?.(id);
+    return instance ? [{ ...instance, name: server }] : [];
+  }
+
   return {
     names: servers,
 
@@ -28,13 +36,14 @@ export function createEcsTransport({ cloud, servers, vpcId, tag, ownIds }: EcsTr
       const ids = await ownIds;
       const isOwn = ({ id }: Host): boolean => ids?.has(id) ?? true;
 
-      return servers.map((server) => {
+      const findServer = async (server: string): Promise<Host> => {
         const named = instances.filter(({ name }) => name === server);
-        const own = named.filter(isOwn);
+        const own = named.some(isOwn) ? named.filter(isOwn) : await findById(server);
         return named[0] && own.length === 0
           ? describeForeign(named[0])
           : selectInstance(server, own, resolvedVpcId, tag);
-      });
+      };
+      return Promise.all(servers.map(findServer));
     },
 
     run: async (hosts, command, timeoutSeconds) => {

@@ -161,7 +161,7 @@ describe("servers on ECS", () => {
     const { resources } = await runCommittedStack("prod");
     for (const { inputs, options } of filterByType(resources, ":Instance")) {
       // The quorum gate stores the user data, because the provider would stop the instance to change it.
-      deepEqual(options.ignoreChanges, ["userData"]);
+      deepEqual(options.ignoreChanges, ["userData", "dedicatedHostId"]);
       // An instance that was converted in the console keeps its billing method.
       equal(inputs.instanceChargeType, undefined);
       equal(inputs.internetMaxBandwidthOut, 0);

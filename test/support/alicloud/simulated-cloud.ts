@@ -96,6 +96,10 @@ export abstract class SimulatedCloud implements Cloud {
     return this.connect().machines(...filter);
   }
 
+  async findInstance(id: string): Promise<Host | undefined> {
+    return this.connect().findInstance?.(id);
+  }
+
   run(ids: readonly string[], command: Command, timeoutSeconds?: number): Promise<ReadonlyMap<string, CommandResult>> {
     return this.connect(command).run(ids, command, timeoutSeconds);
   }
