@@ -69,6 +69,12 @@ if ! read_upload || [ "$(grep -v '^config=' "$user_data" | sha256sum | cut -c 1-
   exit 1
 fi
 
+left_marker=/opt/consul/left-cluster
+if [ -e $left_marker ]; then
+  echo "apply: this server has left the cluster. To rejoin, run as root: rm $left_marker && systemctl start consul" >&2
+  exit 1
+fi
+
 # `recover` must be the one to start these servers. With their old Raft data, they could elect a second leader.
 if [ "$mode" = reload ] && [ -e /opt/consul/data/recover.pending ] && ! systemctl is-active --quiet consul.service; then
   echo "apply: this server is stopped for a recovery. Finish that with consul-alicloud recover" >&2

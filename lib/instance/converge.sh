@@ -1,13 +1,12 @@
 # shellcheck shell=sh disable=SC2154 # user-data.ts sets the variables listed below.
 # The last part of a server's user data. Applies the files in $stage at each boot, and on a running instance if
 # CONSUL_APPLY is set (apply.sh). Uses the variables of staged-files.sh, config and start (digests), units and programs
-# (lists), lib and acl (directories), left_marker (a path) and legacy_servers (a count).
+# (lists), lib and acl (directories), and legacy_servers (a count).
 log() { echo "consul-converge: $*"; }
 is_active() { systemctl is-active --quiet "$1"; }
 
-if [ -n "${CONSUL_APPLY:-}" ] && [ -e "$left_marker" ]; then
-  fail "this server has left the cluster. To rejoin, run as root: rm $left_marker && systemctl start consul"
-fi
+# The unit passes the address. Without one, validation fails on an instance that has several. This file is not installed.
+echo '{"bind_addr": "127.0.0.1"}' >"$stage$etc/address.json"
 validate_config
 if [ "${CONSUL_APPLY:-}" = validate ]; then
   echo unchanged

@@ -15,7 +15,6 @@ import {
   ConsulDownload,
   etcDir,
   getInstanceLayout,
-  leftMarker,
   scriptDir,
   scriptFile,
 } from "../consul/config/instance-layout";
@@ -121,7 +120,7 @@ function assembleWithout(server: ServerInstanceConfig, programPaths: readonly st
   const header = ["#cloud-boothook", "#!/bin/sh", `# Consul server ${server.node.name}. Managed by Pulumi.`];
   const setup = [
     `lib=${scriptDir} etc=${etcDir} acl=${aclDir} consul=${getInstanceLayout(server.version).consul}`,
-    `left_marker=${leftMarker} legacy_servers=${server.migration?.servers.length ?? 0}`,
+    `legacy_servers=${server.migration?.servers.length ?? 0}`,
     `units="${units.join(" ")}"`,
     `install -d -m 0700 ${aclDir}`,
   ];

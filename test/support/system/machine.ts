@@ -239,6 +239,11 @@ const generatorScript = `#!/bin/sh
 SYSTEMD_VIRTUALIZATION=vm:kvm exec /lib/systemd/system-generators/cloud-init-generator "$@"
 `;
 
+/** A company's image may include Docker. Its bridge is a second private address, so Consul cannot choose one itself. */
+const serverWithDocker = "consul-1";
+const addDockerBridge = `ip -n "$1" link add docker0 up type bridge
+ip -n "$1" address add 172.17.0.1/16 dev docker0`;
+
 /** How long a new instance waits for its data disk. */
 const attachDelayMs = 2000;
 
@@ -769,6 +774,7 @@ async function createMachine(
     bridge,
     metadata.mac,
   );
+  if (name === serverWithDocker) await sandbox.runInSandbox(addDockerBridge, name);
   await writeDhcpHost();
   await writeDisks();
   if (options.disk) await machine.attach(options.disk);
