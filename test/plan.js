@@ -81,6 +81,7 @@ const table = {
   "system/machines": { tier: "release", needs: ["machines"] },
   "system/machine-restore": { tier: "release", needs: ["machines"] },
   "system/quorum-lost": { tier: "release", needs: ["machines", "pulumi"] },
+  "system/machine-restart-loop": { tier: "release", needs: ["machines"] },
   "system/machine-rollback": { tier: "release", needs: ["machines"] },
   "system/machine-snapshots": { tier: "release", needs: ["machines"] },
   "system/machine-programs": { tier: "release", needs: ["machines"] },

@@ -63,6 +63,21 @@ END
   sync -f "$state" || :
 }
 
+# Such a unit is active between its exits, and so is one that has recovered. So this waits until Consul exits again, or
+# until it has a leader or has run for the minute that read_exits covers.
+is_in_restart_loop() {
+  for _ in $(seq 60); do
+    read_exits
+    [ "$crashes" -gt 0 ] || return 1
+    systemctl is-active --quiet consul.service || return 0
+    if API_SECONDS=2 api_body GET status/leader 2>/dev/null | grep -q :8300; then return 1; fi
+    sleep 1
+  done
+  return 1
+}
+
+is_running() { [ -z "$in_loop" ] && systemctl is-active --quiet consul.service; }
+
 # The line that holds the digest is not part of it. The ECS rollout matches on "upload is incomplete" to retry.
 if ! read_upload || [ "$(grep -v '^config=' "$user_data" | sha256sum | cut -c 1-16)" != "$digest" ]; then
   echo "apply: the upload is incomplete, as after a reboot; nothing was changed" >&2
@@ -75,8 +90,11 @@ if [ -e $left_marker ]; then
   exit 1
 fi
 
+in_loop=
+if is_in_restart_loop; then in_loop=yes; fi
+
 # `recover` must be the one to start these servers. With their old Raft data, they could elect a second leader.
-if [ "$mode" = reload ] && [ -e /opt/consul/data/recover.pending ] && ! systemctl is-active --quiet consul.service; then
+if [ "$mode" = reload ] && [ -e /opt/consul/data/recover.pending ] && ! is_running; then
   echo "apply: this server is stopped for a recovery. Finish that with consul-alicloud recover" >&2
   exit 1
 fi
@@ -85,7 +103,7 @@ store_programs
 
 status=0
 if [ -e /etc/systemd/system/consul.service ]; then
-  CONSUL_APPLY=$mode sh "$user_data" </dev/null || status=$?
+  CONSUL_APPLY=$mode CONSUL_LOOP=$in_loop sh "$user_data" </dev/null || status=$?
 else
   # No user data has run on this system disk, so do what cloud-init would have done.
   sh "$user_data" </dev/null && echo restarted || status=$?

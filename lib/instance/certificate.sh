@@ -13,6 +13,8 @@ replace_file() {
   mv -f "$etc/$1.new" "$etc/$1"
 }
 
+is_stopped() { ! systemctl is-active --quiet consul.service; }
+
 case $1 in
   dates)
     openssl x509 -in "$etc/server.pem" -noout -startdate -enddate
@@ -29,8 +31,7 @@ case $1 in
     [ ! -e "$2/ca" ] || replace_file ca.pem <"$2/ca"
 
     # A server that started without a leader cannot resolve any token yet, so fall back to SIGHUP.
-    # A stopped server reads the certificate when it starts.
-    api_call PUT agent/reload >/dev/null 2>&1 || systemctl reload consul.service ||
-      ! systemctl is-active --quiet consul.service
+    # A stopped server reads the certificate when it starts. In a restart loop, it can stop or start at any moment.
+    api_call PUT agent/reload >/dev/null 2>&1 || is_stopped || systemctl reload consul.service || is_stopped
     ;;
 esac

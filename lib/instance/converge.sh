@@ -17,9 +17,14 @@ fi
 running_digests=$(cat /run/consul.runs 2>/dev/null) || running_digests=
 needs_restart() { [ "${running_digests#* }" != "$start" ] || ! is_active consul.service; }
 
-# If Consul is not running, a restart interrupts nothing.
+# shellcheck disable=SC2034 # Used by api.sh.
+CONSUL_HTTP_ADDR=http://127.0.0.1:8500 CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token API_SECONDS=30
+has_leader() { api_body GET status/leader 2>/dev/null | grep -q :8300; }
+
+# If Consul is not running, a restart interrupts nothing. apply.sh reports a restart loop, which may have ended since.
 is_down=
 is_active consul.service || is_down=yes
+[ -z "${CONSUL_LOOP:-}" ] || has_leader || is_down=yes
 if [ "${CONSUL_APPLY:-}" = reload ] && [ -z "$is_down" ] && needs_restart; then
   echo "restart needed"
   exit 0
@@ -81,9 +86,6 @@ if [ -n "$is_down" ]; then
   exit 0
 fi
 
-# shellcheck disable=SC2034 # Used by api.sh.
-CONSUL_HTTP_ADDR=http://127.0.0.1:8500 CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token API_SECONDS=30
-
 # During a migration, the cluster rejects this stack's management token until a new server has been the leader.
 token_is_pending() {
   [ "$legacy_servers" -gt 0 ] && api_body GET acl/token/self 2>/dev/null | grep -q 'ACL not found'
@@ -115,7 +117,7 @@ fi
 # A reload does not require a leader: the new certificates may be what allows an election.
 is_applied() {
   [ "$(cat /run/consul.runs 2>/dev/null)" = "$config $start" ] || return 1
-  [ "$result" != restarted ] || api_body GET status/leader 2>/dev/null | grep -q :8300
+  [ "$result" != restarted ] || has_leader
 }
 deadline=$(($(date +%s) + 60)) polls_while_down=0
 until is_applied; do
