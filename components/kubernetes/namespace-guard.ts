@@ -4,6 +4,8 @@ import { shellQuote } from "../../lib/consul/commands";
 import { ClusterState } from "../../lib/update/guards/state";
 import { Settings } from "../../settings";
 import { createLog, isUpdating } from "../lifecycle";
+import { readFlag, readFlagValues } from "../pulumi/operation";
+import { getRun } from "../pulumi/run";
 import type { Preflight } from "../update-guard";
 import type { ClusterAccess } from "./cluster";
 import { waitForFingerprint } from "./cluster-guard";
@@ -39,21 +41,49 @@ async function checkNamespaces(cluster: ClusterAccess, state: ClusterState, chan
 
   // The objects in Consul's own namespace consist of outputs, and cannot be compared with the state.
   const changesConsul = (name: string): boolean => name === settings.cluster?.namespace && changed.length > 0;
-  const written = namespaces.filter(
+  const targeted = updatesOnlyServers(settings)
+    ? namespaces.filter((name) => holdsServers(name, settings))
+    : namespaces;
+  const written = targeted.filter(
     (name) => changesConsul(name) || writesToNamespace(cluster, state, name, fingerprint),
   );
   const isAffected = written.length > 0 || changed.length > 0;
   if (!isUpdating() && (!isAffected || fingerprint === undefined)) return;
 
+  const unusable = await findUnusableNamespaces(cluster, namespaces, written);
   const errors: string[] = [];
-  for (const [name, status] of await findUnusableNamespaces(cluster, namespaces, written)) {
+  for (const [name, status] of unusable) {
     const problem = formatProblem(name, status, settings);
 
     if (!written.includes(name)) log.warn(`${problem} and run \`pulumi up --refresh\`, or remove it from the settings`);
     else if (isUpdating()) errors.push(problem);
     else log.warn(`${problem}. Unless this program creates it, \`pulumi up\` fails until then`);
   }
-  if (errors.length > 0) throw new Error(errors.join("\n"));
+  if (errors.length === 0) return;
+
+  const target = getServersTarget(settings);
+  if (target !== undefined && ![...unusable.keys()].some((name) => holdsServers(name, settings))) {
+    errors.push(`To repair a server until then, update only the servers: \`pulumi up --refresh --target '${target}'\``);
+  }
+  throw new Error(errors.join("\n"));
+}
+
+/** The value of `--target` that selects the servers' component and its resources. */
+function getServersTarget({ servers }: Settings): string | undefined {
+  if (servers?.platform === "ecs") return "**:EcsServers**";
+  return servers?.platform === "kubernetes" ? "**:KubernetesServers**" : undefined;
+}
+
+function updatesOnlyServers(settings: Settings): boolean {
+  const { cli } = getRun();
+  const targets = readFlagValues(cli, "--target", "t");
+  if (targets.length === 0 || readFlag(cli, "--target-dependents")) return false;
+
+  return targets.every((target) => target === getServersTarget(settings));
+}
+
+function holdsServers(namespace: string, { servers, cluster }: Settings): boolean {
+  return servers?.platform === "kubernetes" && namespace === cluster?.namespace;
 }
 
 function listUsesOf(name: string, settings: Settings): NamespaceUse[] {

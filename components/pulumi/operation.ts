@@ -83,6 +83,16 @@ export function readFlag({ args, env }: Pick<Cli, "args" | "env">, flag: string,
   return value ? !/(^|=)(0|f|false)$/i.test(value) : undefined;
 }
 
+/** Returns the value of each occurrence of a flag that can be repeated. */
+export function readFlagValues({ args }: Pick<Cli, "args">, flag: string, letter: string): string[] {
+  const pattern = new RegExp(`^(?:${flag}(?:=|$)|-[defjQry]*${letter}=?)(.*)`);
+
+  return args.flatMap((arg, index) => {
+    const value = pattern.exec(arg)?.[1];
+    return (value === "" ? args[index + 1] : value) ?? [];
+  });
+}
+
 /** As in the CLI, even a flag counts as the value of the one before it: `--yes --skip-preview refresh`. */
 export function parseOperation([first, ...rest]: readonly string[]): Operation {
   if (first === undefined) return "update";

@@ -5,6 +5,7 @@ import { setTimeout as sleep } from "timers/promises";
 import { programDir } from "../../../cli/project/paths";
 import { readInput, readNamespace } from "../../../lib/update/guards/state";
 import { checkOutOrSkip } from "../../support/engine/project";
+import { drainLog, readRegion, updateRegion } from "../../support/engine/region";
 import { expectRejection, exportResources, withoutExport } from "../../support/engine/rejection";
 import { itInFullRun } from "../../support/runner/scope";
 import { describeNamespace, GuardedStack, otherContext } from "./stack";
@@ -18,6 +19,7 @@ const withLogins = (...names: string[]) => ({
 
 export function describeNamespaceGuard(stack: GuardedStack): void {
   describe("a namespace that was deleted under release 0.4.0", () => defineUpgradeTests(stack));
+  describe("a lost server, while a namespace is stuck in its deletion", () => defineRepairTests(stack));
   describe("a namespace that the stack writes to but does not create", () => defineWriteTests(stack));
 }
 
@@ -74,6 +76,51 @@ function defineUpgradeTests(stack: GuardedStack): void {
     await stack.deploy(settings);
 
     ok((await listObjects()).some(({ name }) => name === "orders-consul-access"));
+  });
+}
+
+function defineRepairTests(stack: GuardedStack): void {
+  const settings = {
+    apps: [...withApp("stuck").apps, { name: "cart", namespace: "shop", services: ["cart"] }],
+    ...withLogins("stuck"),
+    agents: { controller: { enabled: true } },
+  };
+  const readOutputs = () => stack.project.expectSuccess("pulumi stack output --json --show-secrets 2>/dev/null");
+  const readInstances = () => readRegion(stack.project.regionFile).instances;
+  const findInstance = () => Object.entries(readInstances()).find(([, { name }]) => name === "consul-2");
+
+  before(async () => {
+    const namespace = describeNamespace("stuck");
+    await stack.kube.objects.create({ ...namespace, metadata: { name: "stuck", finalizers: ["example.com/hold"] } });
+    await stack.deploy(settings);
+    await stack.kube.objects.delete(namespace);
+  });
+
+  it("is recreated by the command in the error, which changes no other server and no output", async () => {
+    const { project } = stack;
+    const outputs = await readOutputs();
+    const [id = "", lost] = findInstance() ?? [];
+    updateRegion(project.regionFile, (region) => {
+      Reflect.deleteProperty(region.instances, id);
+      region.deletedNamespaces = ["stuck"];
+    });
+    drainLog(project.regionFile);
+
+    const error = await project.expectFailure(`${project.up} --refresh`);
+    const [, command] = /stuck in consul:apps .* is being deleted[^]*To repair a server.*`(.*)`/.exec(error) ?? [];
+    ok(command, error);
+    await project.expectSuccess(`${command} --yes --non-interactive`);
+
+    const changes = drainLog(project.regionFile).filter((event) => !event.includes(".sh"));
+    deepEqual(changes, ["consul-2: created"]);
+    deepEqual(findInstance()?.[1].disks, lost?.disks);
+    deepEqual(JSON.parse(await readOutputs()), JSON.parse(outputs));
+  });
+
+  it("still rejects an update that targets more than the servers", async () => {
+    const flags = "--target '**:EcsServers**' --target '**:AccessTokens**'";
+
+    await expectRejection(stack.project, /stuck in consul:apps .* is being deleted/, { flags, inPreview: false });
   });
 }
 

@@ -7,6 +7,7 @@ import {
   parseOperation,
   parseSplitOperation,
   readFlag,
+  readFlagValues,
 } from "../../../../components/pulumi/operation";
 
 describe("parseOperation", () => {
@@ -63,6 +64,16 @@ describe("readFlag", () => {
 
     equal(readFlag({ args: [], env }, "--ignore-protect"), true);
     equal(readFlag({ args: ["--ignore-protect=false"], env }, "--ignore-protect"), false);
+  });
+});
+
+describe("readFlagValues", () => {
+  it("finds every spelling of a flag, and no other flag", () => {
+    const args = "up --target a --target=b -t c -td -t=e -yt f --target-replace g --target-dependents -stest".split(
+      " ",
+    );
+
+    deepEqual(readFlagValues({ args }, "--target", "t"), ["a", "b", "c", "d", "e", "f"]);
   });
 });
 
