@@ -12,10 +12,14 @@ import { loopbackConfig } from "../../cli/local-cluster/supervisor";
 import { buildValidationJob } from "../../lib/update/agents/validation-job";
 import { ports } from "../../lib/consul/config/node-config";
 import { oldestReleaseKeys } from "../../lib/consul/config/keys";
+import { omitUnsupportedKeys } from "../../lib/consul/config/versioned-keys";
+import { stableJson } from "../../lib/consul/node";
+import { recommendedVersion } from "../../lib/consul/versions/releases";
 import { reservePrefix } from "../support/local/addresses";
 import { queryDns } from "../support/local/dns-client";
 import { runCommand } from "../support/cli/run-command";
 import { useCluster } from "../support/local/cluster";
+import { testedVersion } from "../support/runner/consul-binary";
 
 type Tree = Record<string, unknown>;
 
@@ -177,5 +181,23 @@ describe("extraConfig on a real cluster", function () {
     await rejects(validate({ data_dir: directory, limits: { rpc_rate: "many" } }), /rpc_rate/);
     await rejects(validate({ data_dir: directory, dns_confg: {} }), /invalid config key dns_confg/);
     await rejects(validate({ data_dir: directory, limits: {}, Limits: {} }), /invalid config key Limits/);
+  });
+
+  it("keeps its limits beside the workaround for idle RPC streams, with which a server starts", async () => {
+    const extraConfig = { limits: { rpc_max_burst: 2000 } };
+    await cluster.update({ "consul:version": recommendedVersion, ...config("consul:servers", extraConfig) });
+
+    // The tested binary may be older than the version that the configuration is for.
+    const node = cluster.node("server-1");
+    const files = node.files.map((file) => {
+      if (!file.path.endsWith("/consul.json")) return file;
+      return { ...file, content: stableJson(omitUnsupportedKeys(testedVersion, JSON.parse(file.content) as Tree)) };
+    });
+    await cluster.stopNode("server-1");
+    cluster.start("server-1", { ...node, files });
+
+    await cluster.waitFor("server-1 accepts no write", () => cluster.api("server-1").put("kv/idle-streams", "written"));
+    const { RPCHandshakeTimeout, RPCMaxBurst } = await getRuntimeConfig("server-1");
+    deepEqual({ RPCHandshakeTimeout, RPCMaxBurst }, { RPCHandshakeTimeout: "0s", RPCMaxBurst: 2000 });
   });
 });

@@ -1,9 +1,10 @@
-import { ConfigTree, mergeConfig } from "./tree";
+import { ConfigTree, listConfigEntries, mergeConfig } from "./tree";
 import { formatKeyring, getKeyringPaths, GossipKeys } from "./gossip";
 import { getRpcVerification, RpcVerification } from "../migration/compatibility";
 import { ConsulFile, ConsulNode, NodeLayout, publicFile, secretFile, stableJson } from "../node";
 import { digest, formatUuid, shortDigest } from "./secrets";
 import { omitUnsupportedKeys, supportsConfigKey } from "./versioned-keys";
+import { closesIdleRpcStreams } from "../versions/releases";
 
 /** The Consul ports in use. All others are disabled with -1 in the configuration. */
 export const ports = { rpc: 8300, gossip: 8301, http: 8500, https: 8501, grpc: 8503, dns: 8600 } as const;
@@ -176,11 +177,13 @@ export function buildServerNode(
 /** Returns the non-secret server configuration, which is the same on every server. */
 function buildServerConfig(config: ServerConfig, layout: NodeLayout) {
   const { http, https, dns } = ports;
+  const common = buildCommonConfig(config, layout);
   const legacyServers = config.joinFirst ?? [];
   const verify = config.rpcVerification ?? getRpcVerification(undefined);
 
   return {
-    ...buildCommonConfig(config, layout),
+    ...common,
+    limits: { ...common.limits, ...buildIdleStreamLimits(config) },
     retry_join: [...legacyServers, ...config.retryJoin],
     server: true,
     // Servers that join a legacy cluster wait for its leader to add them. With bootstrap_expect they would elect a
@@ -221,6 +224,13 @@ function buildServerConfig(config: ServerConfig, layout: NodeLayout) {
     },
     ui_config: { enabled: config.ui },
   };
+}
+
+/** Keeps a server from closing idle RPC streams, which fails the next write on each of them (consul#23923). */
+function buildIdleStreamLimits({ version, extraConfig }: ServerConfig): ConfigTree {
+  // A merge would keep both spellings if the user's differs in case, and Consul rejects that.
+  const isSetByUser = listConfigEntries(extraConfig).some(({ key }) => key === "limits.rpc_handshake_timeout");
+  return closesIdleRpcStreams(version) && !isSetByUser ? { rpc_handshake_timeout: "0s" } : {};
 }
 
 /** Returns the files and the command line of a Consul client agent. The files are identical on every agent. */

@@ -100,6 +100,11 @@ export function agentsReadFeatureGates(version: string): boolean {
   return isAtLeast(version, "2.1.0");
 }
 
+/** Whether a server applies `limits.rpc_handshake_timeout` to idle RPC streams too. No release is known to fix that. */
+export function closesIdleRpcStreams(version: string): boolean {
+  return isAtLeast(version, "2.0.4");
+}
+
 function isAtLeast(version: string, minimum: string): boolean {
   return !isNewer(minimum, version);
 }

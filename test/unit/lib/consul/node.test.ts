@@ -205,6 +205,34 @@ describe("node configuration", () => {
     }
   });
 
+  describe("the timeout that closes idle RPC streams", () => {
+    const common = { http_max_conns_per_client: 400 };
+    const readServerConfig = (version: string, limits = {}) =>
+      readJsonFile(buildServer({ version, extraConfig: { limits } }), "consul.json");
+
+    it("is off on servers from 2.0.4, and is not set on earlier ones or on agents", () => {
+      for (const version of ["2.0.4", "2.0.4+ent", "2.1.0", "2.1.1"]) {
+        deepEqual(readServerConfig(version).limits, { ...common, rpc_handshake_timeout: "0s" }, version);
+        deepEqual(readJsonFile(buildAgent({}, version), "consul.json").limits, common, version);
+      }
+      for (const version of ["1.14.11", "1.22.7", "2.0.3"]) {
+        deepEqual(readServerConfig(version).limits, common, version);
+      }
+    });
+
+    it("is merged with the user's other limits", () => {
+      const { limits } = readServerConfig("2.1.1", { rpc_rate: 50 });
+
+      deepEqual(limits, { ...common, rpc_handshake_timeout: "0s", rpc_rate: 50 });
+    });
+
+    it("is the user's if extraConfig sets it, however the key is spelt", () => {
+      for (const key of ["rpc_handshake_timeout", "RPC_Handshake_Timeout"]) {
+        deepEqual(readServerConfig("2.1.1", { [key]: "30s" }).limits, { ...common, [key]: "30s" });
+      }
+    });
+  });
+
   it("lets an agent listen on additional addresses of its node", () => {
     const podPlacement = { name: "$(NODE_NAME)", address: "$(HOST_IP)" };
     const { command } = buildAgentNode(
