@@ -43,8 +43,6 @@ export interface CheckResult {
   readonly reasons: readonly (Blocker | string)[];
   /** True if waiting cannot resolve the problem. */
   readonly final?: boolean;
-  /** True if the check should be repeated without the usual delay. */
-  readonly retryImmediately?: boolean;
 }
 
 /** Runs each time that the cluster is found healthy, and can still block. */
@@ -57,6 +55,9 @@ export type UnhealthyCheck = (
 
 /** How long the gate waits before it shows hints. A server that is merely starting is healthy by then. */
 const hintDelayMs = 60_000;
+
+/** A leadership transfer can report success and have no effect (consul#19848). */
+const maxTransferAttempts = 2;
 
 const raftIdPattern = /^[\w-]{1,64}$/;
 
@@ -76,9 +77,10 @@ export class QuorumGate {
       return;
     }
 
+    const moveLeadership = this.createLeadershipCheck([server]);
     await this.waitUntilHealthy(errorTitle, server, async (cluster, hosts) => {
       const result = await whenHealthy(cluster, hosts);
-      return result.reasons.length > 0 ? result : this.moveLeadership([server], cluster, hosts);
+      return result.reasons.length > 0 ? result : moveLeadership(cluster, hosts);
     });
   }
 
@@ -89,7 +91,7 @@ export class QuorumGate {
   waitUntilNotNeeded(errorTitle: string, servers: readonly string[]): Promise<void> {
     const lost = [...new Set([...servers, ...this.args.settings.gate.skip])];
     const query = { candidate: servers[0], lost, beforeRestart: true };
-    return this.waitForQuorum(errorTitle, query, (cluster, hosts) => this.moveLeadership(servers, cluster, hosts));
+    return this.waitForQuorum(errorTitle, query, this.createLeadershipCheck(servers));
   }
 
   /**
@@ -123,7 +125,6 @@ export class QuorumGate {
     const { waitMinutes } = settings.gate;
     const startedAt = Date.now();
     let blockers: readonly Blocker[] = [];
-    let pauseMs = pollIntervalMs;
 
     const fail = ({ final }: Pick<GateFailure, "final">): never => {
       const title = final ? `${errorTitle}:` : `${errorTitle}, timed out after ${waitMinutes} minutes:`;
@@ -132,7 +133,7 @@ export class QuorumGate {
     };
 
     const checkOnce = async (): Promise<Pending | undefined> => {
-      const { reasons, final = false, retryImmediately = false } = await check().catch(toFailedCheck);
+      const { reasons, final = false } = await check().catch(toFailedCheck);
       // The caller stops a server next, so an interrupted gate must not open.
       signal?.throwIfAborted();
       if (reasons.length === 0) return undefined;
@@ -140,14 +141,13 @@ export class QuorumGate {
       blockers = reasons.map(toBlocker);
       if (final) return fail({ final });
 
-      pauseMs = retryImmediately ? 0 : pollIntervalMs;
       const format = Date.now() - startedAt >= hintDelayMs ? formatWithHint : formatBlocker;
       return new Pending(blockers.map(format).join("; "));
     };
 
     await poll(checkOnce, {
       timeoutMs: waitMinutes * 60_000,
-      intervalMs: () => pauseMs,
+      intervalMs: pollIntervalMs,
       signal,
       onWait: (reason) => onProgress(`${candidate ?? "servers"}: waiting: ${reason}`),
       onTimeout: () => fail({ final: false }),
@@ -202,33 +202,41 @@ export class QuorumGate {
   }
 
   /**
-   * If one of the servers is the leader, transfers leadership to the most recently updated peer, so that it moves as
-   * rarely as possible during a rollout. The first server in the rollout order transfers it to the last.
+   * Returns a check, for one wait, that transfers leadership if one of the servers has it. If Consul cannot do that, or
+   * the attempts are used up, the check passes, and the peers elect a new leader after the server stops.
    */
-  private async moveLeadership(
-    servers: readonly string[],
-    { leader, versions, raftIds }: QuorumPassed,
-    hosts: readonly Host[],
-  ): Promise<CheckResult> {
-    // If this Consul version cannot transfer leadership, the peers elect a new leader after the server stops.
-    const canTransfer = [...versions.values()].every(supportsLeadershipTransfer);
-    if (!servers.includes(leader) || !canTransfer) return { reasons: [] };
-
+  private createLeadershipCheck(servers: readonly string[]): HealthyCheck {
     const transport = this.args.transport;
-    const peers = this.filterActiveHosts(hosts, ...servers);
-    const position = transport.names.indexOf(leader);
-    const updatedPeers = peers.filter(({ name }) => transport.names.indexOf(name) < position);
-    const successor = (updatedPeers.at(-1) ?? peers.at(-1))?.name ?? "";
+    let attempts = 0;
 
-    // The Raft ID is untrusted input: one host reports it, and it ends up in a root command on another host.
-    const raftId = raftIds.get(successor) ?? "";
-    if (!raftIdPattern.test(raftId)) {
-      throw new NonRetryableError(`${successor} has an invalid Raft ID: ${JSON.stringify(raftId)}`);
-    }
+    return async ({ leader, versions, raftIds }, hosts) => {
+      const canTransfer = attempts < maxTransferAttempts && [...versions.values()].every(supportsLeadershipTransfer);
+      if (!servers.includes(leader) || !canTransfer) return { reasons: [] };
 
-    await runOnAnyHost(transport, peers, [{ script: "instance/transfer-leadership.sh", args: [raftId] }]);
-    return { reasons: [`transferring leadership to ${successor}`], retryImmediately: true };
+      const peers = this.filterActiveHosts(hosts, ...servers);
+      const successors = sortSuccessors(peers, leader, transport.names);
+      const successor = (successors[attempts] ?? successors[0])?.name ?? "";
+      attempts++;
+
+      // The Raft ID is untrusted input: one host reports it, and it ends up in a root command on another host.
+      const raftId = raftIds.get(successor) ?? "";
+      if (!raftIdPattern.test(raftId)) {
+        throw new NonRetryableError(`${successor} has an invalid Raft ID: ${JSON.stringify(raftId)}`);
+      }
+
+      await runOnAnyHost(transport, peers, [{ script: "instance/transfer-leadership.sh", args: [raftId] }]);
+      return { reasons: [`transferring leadership to ${successor}`] };
+    };
   }
+}
+
+/**
+ * Puts the most recently updated peer first, so that leadership moves as rarely as possible during a rollout. The first
+ * server in the rollout order transfers it to the last.
+ */
+function sortSuccessors(peers: readonly Host[], leader: string, rolloutOrder: readonly string[]): Host[] {
+  const isUpdated = ({ name }: Host) => rolloutOrder.indexOf(name) < rolloutOrder.indexOf(leader);
+  return [...peers.filter((peer) => !isUpdated(peer)), ...peers.filter(isUpdated)].reverse();
 }
 
 export function toFailedCheck(error: Error): CheckResult {

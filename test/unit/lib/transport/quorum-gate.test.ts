@@ -1,4 +1,4 @@
-import { deepEqual, rejects } from "assert/strict";
+import { deepEqual, ok, rejects } from "assert/strict";
 import { createHealthySamples, isQuorumProbe, summarizeCommand } from "../../../../cli/offline/fake-cloud";
 import { QuorumGate, QuorumGateArgs } from "../../../../lib/transport/quorum-gate";
 import { CommandResult, Transport } from "../../../../lib/transport/transport";
@@ -12,6 +12,9 @@ interface Scenario {
   readonly statuses?: Readonly<Record<string, string>>;
   readonly skip?: readonly string[];
   readonly version?: string;
+  /** Servers to which a leadership transfer reports success and has no effect. */
+  readonly cannotLead?: readonly string[];
+  readonly transferError?: string;
 }
 
 const three = ["a", "b", "c"];
@@ -19,7 +22,7 @@ const five = [...three, "d", "e"];
 
 /** @returns the gate, and the commands that it has run other than probes */
 function createGate(scenario: Scenario, args: Partial<QuorumGateArgs> = {}): [QuorumGate, string[]] {
-  const { names, peers = names, statuses = {}, skip = [], version = "1.22.3" } = scenario;
+  const { names, peers = names, statuses = {}, skip = [], version = "1.22.3", cannotLead, transferError } = scenario;
   const commands: string[] = [];
   let [leader = ""] = peers;
 
@@ -32,7 +35,12 @@ function createGate(scenario: Scenario, args: Partial<QuorumGateArgs> = {}): [Qu
     run: (hosts, command) => {
       if (!isQuorumProbe(command)) {
         commands.push(summarizeCommand(command));
-        leader = command[0]?.args[0]?.replace("id-of-", "") ?? "";
+        if (transferError !== undefined) {
+          return Promise.resolve(new Map(hosts.map(({ name }) => [name, { problem: transferError, ran: true }])));
+        }
+
+        const successor = command[0]?.args[0]?.replace("id-of-", "") ?? "";
+        if (!cannotLead?.includes(successor)) leader = successor;
       }
 
       const results = hosts.map(({ name }): [string, CommandResult] => {
@@ -85,6 +93,64 @@ describe("QuorumGate", () => {
       deepEqual([commands, oldCommands], [["instance/transfer-leadership.sh id-of-d"], []]);
     });
   });
+
+  const waits = {
+    waitUntilSafeToStop: (gate: QuorumGate) => gate.waitUntilSafeToStop("cannot stop", "b"),
+    waitUntilNotNeeded: (gate: QuorumGate) => gate.waitUntilNotNeeded("cannot stop", ["b"]),
+  };
+
+  for (const [name, wait] of Object.entries(waits)) {
+    describe(`${name}, if a leadership transfer has no effect`, () => {
+      const ledByB = { names: three, peers: ["b", "a", "c"] };
+      const transfers = ["instance/transfer-leadership.sh id-of-a", "instance/transfer-leadership.sh id-of-c"];
+      const settings = { gate: { waitMinutes: 0.05, skip: [] } };
+
+      it("tries another peer", async () => {
+        const [gate, commands] = createGate({ ...ledByB, cannotLead: ["a"] }, { settings });
+
+        await wait(gate);
+
+        deepEqual(commands, transfers);
+      });
+
+      it("passes the leader after two attempts, with a pause after each", async () => {
+        const [gate, commands] = createGate({ ...ledByB, cannotLead: three }, { settings, pollIntervalMs: 200 });
+        const startedAt = performance.now();
+
+        await wait(gate);
+
+        deepEqual(commands, transfers);
+        ok(performance.now() - startedAt > 350);
+      });
+
+      it("counts an attempt that Consul reports as failed", async () => {
+        const [gate, commands] = createGate({ ...ledByB, transferError: "leadership transfer timeout" }, { settings });
+
+        await wait(gate);
+
+        deepEqual([...new Set(commands)], transfers);
+      });
+
+      it("tries twice again in the next wait", async () => {
+        const [gate, commands] = createGate({ ...ledByB, cannotLead: three }, { settings });
+
+        await wait(gate);
+        await wait(gate);
+
+        deepEqual(commands, [...transfers, ...transfers]);
+      });
+
+      it("blocks if a peer fails during the last attempt", async () => {
+        const statuses: Record<string, string> = {};
+        const onProgress = (line: string): void => {
+          if (line.endsWith("transferring leadership to c")) statuses.c = "Stopped";
+        };
+        const [gate] = createGate({ ...ledByB, cannotLead: three, statuses }, { settings, onProgress });
+
+        await rejects(wait(gate), /c \(c\) is Stopped/);
+      });
+    });
+  }
 
   it("ignores a failed pod that a scale-down will delete only once it has left Raft", async () => {
     const statuses = { d: "Running", e: "CrashLoopBackOff" };
