@@ -22,6 +22,7 @@ describe("docs/tutorials/trial.md", function () {
   let stacks: Stacks;
   let page: Page;
   let bucket: FakeBucket;
+  let bucketOptions: Record<string, string>;
   const defer = useCleanups();
 
   const runOnServers = (command: string) => Promise.all(stacks.region.machines.map((server) => server.run(command)));
@@ -72,16 +73,30 @@ describe("docs/tutorials/trial.md", function () {
 
   it("uses Consul from a pod", () => page.run("verify", { retry: true }));
 
+  it("writes through every server after a quiet minute", async () => {
+    const { stdout } = await page.run("trial/quiet");
+
+    equal(stdout.match(/^Success!/gm)?.length, 9);
+  });
+
   it("restores a deleted key", async () => {
     // The bucket as the workstation sees it, with the user's credentials.
     const publicBucket = Object.assign(new FakeBucket(), { objects: bucket.objects });
     const endpoint = await publicBucket.listen();
     defer(() => publicBucket.stop());
 
-    const placeholders = Object.fromEntries(
+    bucketOptions = Object.fromEntries(
       ["snapshot save", "snapshot restore"].map((command) => [command, `${command} --oss-endpoint ${endpoint}`]),
     );
-    await page.run("snapshot restore", { placeholders });
+    await page.run("--kv-prefix", { placeholders: bucketOptions });
+  });
+
+  it("restores a snapshot above 512 KiB with Consul's own restore", async () => {
+    const { stdout } = await page.run("--full-state", { placeholders: bucketOptions });
+
+    const [, id, kilobytes] = /^Saved and verified (\S+) .* ([\d.]+) KB$/m.exec(stdout) ?? [];
+    ok(Number(kilobytes) * 1000 > 512 * 1024, stdout);
+    ok(stdout.includes(`Restored ${id}: `), stdout);
   });
 
   it("restarts Consul on every server for a setting, and stops no instance", async () => {
