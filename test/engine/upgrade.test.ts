@@ -76,9 +76,13 @@ describe("upgrading a stack from an earlier release", function () {
       const before = { "consul:cluster": { context: "fake" } };
       const events = await deployAndUpgrade(this, previousRelease, initStack, { before });
 
+      // That release lacks the workaround for idle RPC streams, which Consul does not reload.
+      const disruptions = events.filter(
+        (event) => !nonDisruptiveEvent.test(event) && !event.includes("transfer-leadership"),
+      );
       deepEqual(
-        events.filter((event) => !nonDisruptiveEvent.test(event)),
-        [],
+        disruptions.map((event) => event.replace(/instance\/apply\.sh \S+ /, "")),
+        ["consul-1: restart", "consul-2: restart", "consul-3: restart"],
       );
     },
   );
