@@ -55,7 +55,7 @@ sync -f "$lib" || :
 
 if [ -z "${CONSUL_APPLY:-}" ]; then
   [ "$(stat -fc %T /sys/fs/cgroup)" = cgroup2fs ] ||
-    log "cgroup v1: systemd ignores IPAddressDeny, so Consul can reach the metadata service (docs/reference/security.md)"
+    log "cgroup v1: systemd ignores IPAddressDeny, so Consul can reach the metadata service"
   # This runs before the disk and the network are available, and the units wait for them.
   # shellcheck disable=SC2086 # Each unit is one argument.
   systemctl start --no-block $units

@@ -117,7 +117,7 @@ function assembleWithout(server: ServerInstanceConfig, programPaths: readonly st
   if (server.snapshots) units.push("consul-snapshot.timer");
   if (server.alerts) units.push("consul-alerts.timer");
 
-  const header = ["#cloud-boothook", "#!/bin/sh", `# Consul server ${server.node.name}. Managed by Pulumi.`];
+  const header = ["#cloud-boothook", "#!/bin/sh", "# Managed by Pulumi"];
   const setup = [
     `lib=${scriptDir} etc=${etcDir} acl=${aclDir} consul=${getInstanceLayout(server.version).consul}`,
     `legacy_servers=${server.migration?.servers.length ?? 0}`,
