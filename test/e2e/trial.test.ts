@@ -37,8 +37,10 @@ describe("docs/tutorials/trial.md", function () {
     await requireCluster(this);
     cluster = await startCluster();
     defer(() => cluster.destroy());
-    stacks = await createStacks(cluster, []);
+    stacks = await createStacks(cluster, [], { fromTarball: true });
     defer(() => stacks.remove());
+    const installed = await stacks.start("npm init --yes && npm install ./consul-alicloud-*.tgz").result;
+    equal(installed.status, 0, installed.stderr);
 
     const workspace = { workDir: stacks.workDir, envVars: stacks.env };
     page = openPage("docs/tutorials/trial.md", { start: (script) => startInTerminal(workspace, script) });
@@ -49,7 +51,8 @@ describe("docs/tutorials/trial.md", function () {
   });
 
   it("checks the account", async () => {
-    await page.run("init trial");
+    // The trial's stack is not protected, but otherwise the same.
+    await page.run("init trial", { placeholders: { "--environment staging": "--environment prod" } });
 
     // The test network has no route to the internet, so it needs mirrors. Only its own hosts can reach those.
     const { mirror } = cluster.network;
@@ -141,6 +144,7 @@ describe("docs/tutorials/trial.md", function () {
 
   it("collects a debug bundle, and deletes the stack", async () => {
     await page.run("debug");
+    await stacks.pulumi(`state unprotect --all --yes -s ${stack}`);
     await page.run("pulumi destroy");
 
     deepEqual(readRegion(stacks.env.REGION_FILE ?? "").instances, {});
