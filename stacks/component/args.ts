@@ -375,11 +375,11 @@ export interface ConsulClusterArgs {
          */
         metadataTokens?: "required" | "optional";
         /**
-         * Name of the RAM role to attach to the instances.
+         * Name of the RAM role to attach to the instances. As with `keyName`, removing it detaches nothing.
          */
         roleName?: string;
         /**
-         * Name of the SSH key pair. If not set, SSH login is not possible. The security group does not open port 22 in either case.
+         * Name of the SSH key pair. The security group does not open port 22. If you remove it, existing instances keep the key pair, and `pulumi up` prints how to detach it.
          */
         keyName?: string;
         /**
