@@ -223,6 +223,7 @@ const table = {
   "local/linearizability": { tier: "test", needs: ["porcupine"] },
   "local/workflows": { tier: "test", needs: ["actionlint"] },
 
+  "engine/cluster": { tier: "release", needs: ["kubernetes", "kubectl", "kubernetes-provider"] },
   "engine/contents": { tier: "release" },
   "engine/ecs-servers": { tier: "release" },
   "engine/operation-lock": { tier: "release" },
@@ -247,7 +248,6 @@ const table = {
   "engine/replica": { tier: "full" },
   "engine/contents-agents": { tier: "full" },
   "engine/two-stacks": { tier: "full" },
-  "engine/cluster": { tier: "full", needs: ["kubernetes", "kubectl", "kubernetes-provider"] },
   // It needs the language hosts of a Pulumi release.
   "engine/plugin": { tier: "full", optional: true },
 };

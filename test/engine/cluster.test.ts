@@ -1,48 +1,184 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
-import { writeFileSync } from "fs";
+import { readFileSync, writeFileSync } from "fs";
 import { dirname, join } from "path";
 import { setTimeout as sleep } from "timers/promises";
-import { useCleanups } from "../support/runner/cleanup";
+import { ackClusterId, createAccount } from "../support/alicloud/account";
+import { startFakeAlicloud } from "../support/alicloud/server";
+import { Defer, useCleanups } from "../support/runner/cleanup";
 import { findRealProvider } from "../support/engine/kubernetes-plugins";
 import { Project, requirePulumi } from "../support/engine/project";
 import { formatStackInit } from "../support/engine/vault";
 import { appendToPath } from "../support/engine/pulumi-cli";
+import { elementAt } from "../support/harness/health";
+import { copyStackFiles } from "../support/project/project-files";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
-import { buildZonalVolumes } from "../support/system/kube-objects";
+import { buildZonalVolumes, monitoringCrds } from "../support/system/kube-objects";
+import { itInFullRun } from "../support/runner/scope";
 import { findToolOrSkip } from "../support/runner/tools";
 
-// Deploys the dev stack to a real API server with its controllers. kwok simulates the kubelets, so no container runs:
-// these tests cover what `up` does to the cluster and to the Pulumi state.
+// Deploys stacks with Pulumi's Kubernetes provider to a real API server with its controllers. kwok simulates the
+// kubelets, so no container runs: these tests cover what Pulumi does to the cluster and to its state.
+
+// Of the suite that is running. Each suite has its own cluster, and each test continues from the one before.
+let project: Project;
+let kube: Kube;
+
+/** Starts a cluster, and copies the program with its committed stack files. */
+async function setUp(context: Mocha.Context, stack: string, defer: Defer): Promise<void> {
+  context.timeout("60m"); // a fresh host builds the provider first
+  await requirePulumi(context);
+  const kubernetes = await findRealProvider();
+  appendToPath(dirname(await findToolOrSkip(context, "kubectl")));
+  kube = await startKubeOrSkip(context);
+  defer(() => kube.stop());
+
+  project = new Project(stack, { KUBECONFIG: kube.kubeconfigFile }, { realPlugins: { kubernetes } });
+  defer(() => project.remove());
+  // A project starts without the add-ons.
+  copyStackFiles(project.workDir);
+}
+
+async function kubectl(args: string): Promise<string[]> {
+  const output = await project.expectSuccess(`kubectl ${args}`);
+  return output.split(/\s+/).filter((word) => word !== "");
+}
+
+async function listObjects(kind: string, name: string): Promise<string[]> {
+  return (await kubectl(`-n consul get ${kind} -o name`)).filter((line) => line.includes(`/${name}`));
+}
+
+function listPodUids(component: string): Promise<string[]> {
+  return kubectl(`-n consul get pods -l app.kubernetes.io/component=${component} -o jsonpath={..metadata.uid}`);
+}
+
+/** Defines the tests of a deployed stack. @param components those whose pods run Consul */
+function testRefreshAndChange(components: readonly string[]): void {
+  const expectNoChanges = (command: string) => project.expectSuccess(`${command} --expect-no-changes --diff`);
+  const listConsulPods = async () => (await Promise.all(components.map(listPodUids))).flat().sort();
+
+  it("finds no drift after the first `up`", async () => {
+    await expectNoChanges("pulumi preview --refresh");
+  });
+
+  it("changes nothing in `up --refresh`, or in the preview after it", async () => {
+    const pods = await listConsulPods();
+
+    await expectNoChanges(`${project.up} --refresh`);
+    await expectNoChanges("pulumi preview");
+
+    deepEqual(await listConsulPods(), pods);
+  });
+
+  it("replaces every Consul pod for a change of its configuration", async () => {
+    const before = await listConsulPods();
+
+    await project.expectSuccess("pulumi config set consul:telemetryRetention 300s");
+    await project.expectSuccess(`${project.up} --refresh`);
+
+    // The older provider can return before a StatefulSet's rollout has started (pulumi/pulumi-kubernetes#4094).
+    await kube.waitFor("every pod is replaced", async () => {
+      const after = await listConsulPods();
+      const kept = after.filter((uid) => before.includes(uid));
+      deepEqual({ pods: after.length, kept }, { pods: before.length, kept: [] });
+    });
+    for (const component of components) {
+      const configMap = elementAt(await listObjects("configmap", `consul-${component}-config-`));
+      match(await project.expectSuccess(`kubectl -n consul get ${configMap} -o yaml`), /retention_time": ?"300s"/);
+    }
+  });
+
+  it("finds no drift after the change", async () => {
+    await expectNoChanges("pulumi refresh --yes --skip-preview");
+    await expectNoChanges("pulumi preview");
+  });
+
+  it("stores no secret in plain text after a refresh", async () => {
+    const state = await project.expectSuccess("pulumi stack export");
+    const encoded = await kubectl("get secrets --all-namespaces -o jsonpath={.items[*].data.*}");
+    const token = (await project.expectSuccess("pulumi stack output managementToken --show-secrets")).trim();
+
+    ok(encoded.length > 0);
+    // A service account's Secret also has the name of its namespace.
+    deepEqual(
+      [token, ...encoded].filter((secret) => secret !== btoa("consul") && state.includes(secret)),
+      [],
+    );
+  });
+}
+
+describe("the agents' stack on Kubernetes", function () {
+  this.timeout(900_000);
+  const defer = useCleanups();
+  const corednsConfig = "-n kube-system get configmap coredns-custom -o jsonpath={.data}";
+
+  before(async function () {
+    await setUp(this, "prod-agents", defer);
+    await kube.apply(monitoringCrds);
+    for (const namespace of ["shop", "web", "monitoring"]) await kubectl(`create namespace ${namespace}`);
+    await kubectl("-n kube-system create configmap coredns-custom --from-literal=other.server=theirs");
+
+    const account = createAccount("cn-shanghai");
+    elementAt(account.clusters).kubeconfig = readFileSync(kube.kubeconfigFile, "utf8");
+    const alicloud = await startFakeAlicloud(account);
+    defer(() => alicloud.stop());
+    Object.assign(project.envVars, alicloud.env, { ACK_KUBECONFIG_FILE: kube.kubeconfigFile });
+
+    project.useFakeServers();
+    project.editConfig((config) => {
+      config["consul:cluster"] = { ackClusterId };
+      config["consul:dns"] = { coredns: "patch", clusterIp: "172.21.0.53" };
+      config["consul:agents"] = {
+        ...(config["consul:agents"] as object),
+        cache: { enabled: true },
+        injection: { enabled: true, apiVersion: "v1beta1" },
+        updatePace: { minReadySeconds: 0 },
+      };
+    });
+    await project.expectSuccess(`${formatStackInit("prod-servers")} && pulumi up --yes --skip-preview`);
+    await project.expectSuccess(formatStackInit("prod-agents"));
+  });
+
+  it("deploys the agents and their add-ons", async () => {
+    await project.expectSuccess("pulumi up --yes");
+
+    deepEqual(await listObjects("daemonset,deployment", "consul"), [
+      "daemonset.apps/consul-agent",
+      "daemonset.apps/consul-cache",
+      "deployment.apps/consul-controller",
+    ]);
+    match((await kubectl(corednsConfig)).join(" "), /172\.21\.0\.53/);
+  });
+
+  testRefreshAndChange(["agent"]);
+
+  it("removes all of its objects, and no others, when it is destroyed", async () => {
+    await project.expectSuccess(`pulumi state unprotect --all --yes && ${project.destroy}`);
+
+    const kinds = "configmaps,secrets,roles,rolebindings,clusterrolebindings,priorityclasses,mutatingadmissionpolicies";
+    deepEqual(await kubectl(`get ${kinds} --all-namespaces -l app.kubernetes.io/name=consul -o name`), []);
+    deepEqual(await kubectl("get namespaces consul shop --ignore-not-found -o name"), ["namespace/shop"]);
+    deepEqual(await kubectl(corednsConfig), ['{"other.server":"theirs"}']);
+  });
+});
 
 describe("the dev stack on Kubernetes", function () {
   this.timeout(900_000);
-  let project: Project;
-  let kube: Kube;
   const defer = useCleanups();
 
   before(async function () {
-    await requirePulumi(this);
-    const kubernetes = await findRealProvider();
-    appendToPath(dirname(await findToolOrSkip(this, "kubectl")));
-    kube = await startKubeOrSkip(this);
-    defer(() => kube.stop());
+    await setUp(this, "dev", defer);
     await kube.apply(buildZonalVolumes("alicloud-disk-topology-alltype", "20Gi", 2));
-    project = new Project("dev", { KUBECONFIG: kube.kubeconfigFile }, { realPlugins: { kubernetes } });
-    defer(() => project.remove());
     // Simulated pods cannot run commands.
     project.useFakeServers("kwok-pods");
     project.editConfig((config) => {
-      delete config["consul:backups"];
       config["consul:cluster"] = { context: "test" };
-      config["consul:agents"] = { updatePace: { minReadySeconds: 0, maxUnavailable: 4 } };
+      config["consul:agents"] = {
+        ...(config["consul:agents"] as object),
+        updatePace: { minReadySeconds: 0, maxUnavailable: 4 },
+      };
     });
     await project.expectSuccess(formatStackInit("dev"));
   });
-
-  const listObjects = async (kind: string, name: string) => {
-    const output = await project.expectSuccess(`kubectl -n consul get ${kind} -o name`);
-    return output.split("\n").filter((line) => line.includes(`/${name}`));
-  };
 
   /** Runs `work` while an admission policy denies updates to one kind of workload. */
   async function withUpdatesDenied(resource: string, work: () => Promise<void>): Promise<void> {
@@ -87,7 +223,9 @@ describe("the dev stack on Kubernetes", function () {
     match(await project.expectSuccess(`${project.up} --expect-no-changes`), /\d+ unchanged/);
   });
 
-  it("rolls back after a partly failed `up` without leaving duplicate objects", async () => {
+  testRefreshAndChange(["server", "agent"]);
+
+  itInFullRun("rolls back after a partly failed `up` without leaving duplicate objects", async () => {
     await project.expectSuccess("pulumi config set -s dev consul:telemetryRetention 600s");
     await withUpdatesDenied("daemonsets", async () => {
       const { status, text } = await project.run(project.up);
@@ -96,7 +234,7 @@ describe("the dev stack on Kubernetes", function () {
     });
     equal((await listObjects("configmap", "consul-agent-config-")).length, 2);
 
-    await project.expectSuccess("pulumi config rm -s dev consul:telemetryRetention");
+    await project.expectSuccess("pulumi config set -s dev consul:telemetryRetention 300s");
     await project.expectSuccess(project.up);
 
     for (const [kind, name] of [
@@ -107,7 +245,7 @@ describe("the dev stack on Kubernetes", function () {
     }
   });
 
-  it("recovers by following the error hints, whenever the first `up` is killed", async function () {
+  itInFullRun("recovers by following the error hints, whenever the first `up` is killed", async function () {
     // The older provider overwrites an orphaned object, so there is no error to follow.
     await findToolOrSkip(this, "pulumi-resource-kubernetes");
 

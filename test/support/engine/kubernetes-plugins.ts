@@ -16,7 +16,7 @@ export async function findProviderRelease(): Promise<string | undefined> {
   }
 }
 
-/** Falls back to an older commit of the provider. Only the full run has time to build that. */
+/** Falls back to an older commit of the provider. `.ci/run` has no time to build that. */
 export async function findRealProvider(): Promise<string> {
   return (await findProviderRelease()) ?? buildTool("kubernetes-provider", logToStderr);
 }
