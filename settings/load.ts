@@ -1,7 +1,8 @@
 import { RunError } from "@pulumi/pulumi/errors";
 import { z } from "zod";
+import { describeMisplacedKeys } from "./misplaced-keys";
 import { parseSettings } from "./parse";
-import { PlainSettings, schema } from "./schema";
+import { PlainSettings, schema, Settings } from "./schema";
 import { loadSdk } from "./sdk";
 import { collectWarnings } from "./warnings";
 
@@ -11,11 +12,21 @@ const namespace = "consul:";
 /** Reads the settings of the running program, and logs any warnings. */
 export function loadSettings(): PlainSettings {
   const pulumi = loadSdk();
-  const config = pulumi.runtime.allConfig();
-  const settings = readSettings(config, pulumi.getProject());
+  const settings = readSettings(pulumi.runtime.allConfig(), pulumi.getProject());
 
-  for (const warning of collectWarnings(settings, config["alicloud:region"])) void pulumi.log.warn(warning);
+  for (const warning of listStackWarnings(settings)) void pulumi.log.warn(warning);
   return settings;
+}
+
+/** The warnings about the configuration of the running program. */
+export function listStackWarnings(settings: Settings): string[] {
+  const pulumi = loadSdk();
+  const config = pulumi.runtime.allConfig();
+
+  return [
+    ...describeMisplacedKeys(pulumi.getRootDirectory(), pulumi.getStack(), config),
+    ...collectWarnings(settings, config["alicloud:region"]),
+  ];
 }
 
 /**

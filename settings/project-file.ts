@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from "fs";
-import { join } from "path";
-import { parseDocument } from "yaml";
+import { extname, join } from "path";
+import { Document, parseAllDocuments } from "yaml";
 import { decodeText } from "../lib/contents/folder/text";
 
 /** In the order in which Pulumi tries them. A project's stack files have the same extension. */
@@ -9,6 +9,22 @@ const projectFileNames = ["Pulumi.json", "Pulumi.yaml", "Pulumi.yml"];
 /** Returns the name of the project file in a directory. */
 export function findProjectFile(directory: string): string | undefined {
   return projectFileNames.find((name) => existsSync(join(directory, name)));
+}
+
+/** Returns the directory that holds a project's stack files. */
+export function findStackConfigDir(projectDir: string): string {
+  const projectFile = findProjectFile(projectDir);
+  if (projectFile === undefined) return projectDir;
+
+  const { stackConfigDir, config } = readPulumiFile(join(projectDir, projectFile));
+  return join(projectDir, [stackConfigDir, config].find((value) => typeof value === "string") ?? ".");
+}
+
+/** Returns the path of a stack's file, if it has one. */
+export function findStackFile(projectDir: string, stack: string): string | undefined {
+  const extension = extname(findProjectFile(projectDir) ?? "Pulumi.yaml");
+  const file = join(findStackConfigDir(projectDir), `Pulumi.${stack}${extension}`);
+  return existsSync(file) ? file : undefined;
 }
 
 /** Whether the project in a directory makes `--refresh` the default. */
@@ -22,7 +38,11 @@ export function readPulumiFile(file: string): {
   config?: unknown;
   options?: { refresh?: unknown };
 } {
+  return (parsePulumiDocuments(file)[0]?.toJS() as object | null | undefined) ?? {};
+}
+
+export function parsePulumiDocuments(file: string): Document.Parsed[] {
   // Pulumi reads a lone CR as a line break, and the YAML library does not.
   const text = decodeText(readFileSync(file))?.replace(/\r\n?/g, "\n");
-  return (parseDocument(text ?? "", { merge: true }).toJS() as object | null) ?? {};
+  return parseAllDocuments(text ?? "", { merge: true });
 }

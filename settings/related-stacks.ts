@@ -2,7 +2,7 @@ import { existsSync, readdirSync } from "fs";
 import { join, resolve } from "path";
 import { parseDocument } from "yaml";
 import { z } from "zod";
-import { findProjectFile, readPulumiFile } from "./project-file";
+import { findStackConfigDir, readPulumiFile } from "./project-file";
 
 /** The settings that identify the Consul cluster of a stack. */
 interface ClusterSettings {
@@ -48,14 +48,6 @@ export function findRelatedContentsFolders(projectDir: string, stack: string, se
 /** The addresses of existing servers, or else the name of the stack that manages the servers. */
 function clusterIdentifiers(stack: string, { serversStack, servers }: ClusterSettings): readonly string[] {
   return servers?.addresses ?? [serversStack?.split("/").at(-1) ?? stack];
-}
-
-function findStackConfigDir(projectDir: string): string {
-  const projectFile = findProjectFile(projectDir);
-  if (projectFile === undefined) return projectDir;
-
-  const { stackConfigDir, config } = readPulumiFile(join(projectDir, projectFile));
-  return join(projectDir, [stackConfigDir, config].find((value) => typeof value === "string") ?? ".");
 }
 
 function readOtherSettings(file: string): z.output<typeof otherSettings> {

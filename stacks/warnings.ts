@@ -1,8 +1,7 @@
 import * as pulumi from "@pulumi/pulumi";
 import { unknownInPlan } from "../components/lifecycle";
 import type { Settings } from "../settings";
-import { isSecretSetting } from "../settings/load";
-import { collectWarnings } from "../settings/warnings";
+import { isSecretSetting, listStackWarnings } from "../settings/load";
 import { listExpiryWarnings } from "./expiry";
 import type { ConsulOutputs } from "./outputs";
 
@@ -14,8 +13,7 @@ export function withWarnings<Outputs extends ConsulOutputs>(
   outputs: Outputs,
   settings: Settings,
 ): Outputs & { warnings: pulumi.Output<string[]> } {
-  const region = pulumi.runtime.allConfig()["alicloud:region"];
-  const settingWarnings = new Set(collectWarnings(settings, region).map(hideSecretValue));
+  const settingWarnings = new Set(listStackWarnings(settings).map(hideSecretValue));
 
   const warnings = outputs.expiry.apply((expiry) => [
     ...settingWarnings,

@@ -1,7 +1,7 @@
 import { deepEqual, doesNotMatch, equal, match, ok } from "assert/strict";
 import { spawn } from "child_process";
 import { once } from "events";
-import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "fs";
+import { appendFileSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "fs";
 import { join } from "path";
 import { InitReport } from "../../cli/commands/init/report";
 import { findOnPath } from "../../cli/tools/consul-binary";
@@ -91,6 +91,17 @@ describe("init, with the Pulumi CLI", function () {
     deepEqual([again.status, readStackFile("trial")], [2, written]);
 
     match(await project.expectSuccess("pulumi preview --non-interactive"), /DaemonSet/);
+  });
+
+  it("takes a block that is appended as the manual prints it, and warns about one at the left margin", async () => {
+    await project.expectSuccess(`${init} trial`);
+    const blocks = "  consul:apps:\n    - { name: orders, namespace: shop }\nconsul:logLevel: debug\n";
+    appendFileSync(join(project.workDir, "Pulumi.trial.yaml"), blocks);
+
+    const text = await project.expectSuccess("pulumi preview --non-interactive");
+
+    match(text, /orders-consul/);
+    match(text, /warning: consul:logLevel is ignored, because it is not under `config:` in Pulumi\.trial\.yaml/);
   });
 
   it("adds pipelines once, whose check names a violated policy", async () => {

@@ -161,7 +161,7 @@ describe("npm run preview", () => {
     equal(text.match(/^1 policy violation\.$/gm)?.length, 2);
   });
 
-  describe("of a stack with encrypted settings", () => {
+  describe("of an edited stack file", () => {
     const directory = useTempDir();
 
     const previewWith = (extraConfig: string, change = (text: string) => text) => {
@@ -190,6 +190,12 @@ describe("npm run preview", () => {
         !text.includes(Buffer.from("encrypted ").toString("base64").slice(0, 12)),
         "the placeholder key is not masked",
       );
+    });
+
+    it("ends with the keys that Pulumi would ignore", async () => {
+      const text = formatPreview(await previewWith("  consul-alicloud:dns: {}\nconsul:peers: []\n"));
+
+      match(text, /\nconsul:peers is ignored, .* `config:`\.\nconsul-alicloud:dns is ignored, .* consul:dns\.\n$/);
     });
 
     it("masks secret settings that are not encrypted", async () => {

@@ -1,3 +1,4 @@
+import { describeMisplacedKeys } from "../../../settings/misplaced-keys";
 import { projectDir } from "../../project/paths";
 import { readStackFile } from "../../project/stack-file";
 import { readProgramTarget, selectProgram } from "./program-target";
@@ -19,5 +20,6 @@ export async function readTarget(stackRef: string, component?: string, directory
 
   if (component !== undefined) throw new Error(`${stackRef} has no ConsulCluster resource: omit --component`);
   const usesEsc = readStackFile(stackConfig.name, directory).unresolved.includes("environment");
-  return { ...readStackFileTarget(stackConfig), directory, hasExternalSettings: usesEsc };
+  const misplacedKeys = describeMisplacedKeys(directory, stackConfig.name, stackConfig.values);
+  return { ...readStackFileTarget(stackConfig, misplacedKeys), directory, hasExternalSettings: usesEsc };
 }

@@ -4,14 +4,19 @@ import { dns } from "../../../settings/cluster";
 import { decodeSettings } from "../../../settings/load";
 import { formatPath, Path } from "../../../settings/validation";
 import { fail, Finding, ok } from "../../report/finding";
+import { splitWarning } from "./checks/settings";
 import { pathsOverlap } from "./setting-paths";
 import { getCloudConfig, StackConfig } from "./stack-config";
 import type { PlannedStack, UnusableReason } from "./target";
 
 type Input = Record<string, unknown>;
 
-/** The target of a stack that the bundled program deploys. Invalid settings do not hide the valid ones. */
-export function readStackFileTarget(stackConfig: StackConfig): PlannedStack {
+/**
+ * The target of a stack that the bundled program deploys. Invalid settings do not hide the valid ones.
+ * @param misplacedKeys a warning for each key that has no effect where it is
+ */
+export function readStackFileTarget(stackConfig: StackConfig, misplacedKeys: readonly string[] = []): PlannedStack {
+  const misplaced = misplacedKeys.map((warning) => fail(...splitWarning(warning)));
   const { name, values, project, secrets, secretKeys, unresolved } = stackConfig;
   const common = { cloud: getCloudConfig(stackConfig), secrets };
   const region = values["alicloud:region"];
@@ -29,18 +34,19 @@ export function readStackFileTarget(stackConfig: StackConfig): PlannedStack {
 
   try {
     const settings = parseSettings(input, (key) => secretKeys.has(`consul:${key}`), region);
-    const findings = [ok(`Pulumi.${name}.yaml is valid`), ...stackConfig.findings];
+    const validity = misplaced.length === 0 ? [ok(`Pulumi.${name}.yaml is valid`)] : misplaced;
+    const findings = [...validity, ...stackConfig.findings];
     return { ...common, settings, unusable, findings };
   } catch (error) {
     if (!(error instanceof SettingsError)) throw error;
 
     // An unopened ESC environment may supply or override any setting.
     if (unresolved.includes("environment")) {
-      return { ...common, settings: undefined, unusable, findings: stackConfig.findings };
+      return { ...common, settings: undefined, unusable, findings: [...misplaced, ...stackConfig.findings] };
     }
 
     const issues = error.issues.filter(({ key }) => !encrypted.some((path) => pathsOverlap(path, key)));
-    const findings = [...describeIssues(issues, `Pulumi.${name}.yaml`), ...stackConfig.findings];
+    const findings = [...misplaced, ...describeIssues(issues, `Pulumi.${name}.yaml`), ...stackConfig.findings];
     const { settings, removed } = parseValidSettings(input, region);
     for (const path of removed) unusable.set(path, "invalid");
     return { ...common, settings, unusable, findings };

@@ -28,6 +28,8 @@ export interface Preview {
   readonly stack: string;
   /** The settings that only the Pulumi CLI can resolve. They were replaced by placeholders or treated as unset. */
   readonly unread: readonly string[];
+  /** A warning for each key of the stack file that has no effect where it is. */
+  readonly ignored: readonly string[];
   readonly resources: readonly PreviewResource[];
   /** Undefined if the stack has no committed snapshot. */
   readonly differences: readonly ResourceDiff[] | undefined;
@@ -86,7 +88,7 @@ function formatSummary(preview: Preview, paint: Paint): string[] {
     summarizeViolations(preview.violations, paint),
   ];
   if (preview.unread.length > 0) lines.push(paint("yellow", formatUnresolvedSettings(preview.unread)));
-  return lines;
+  return [...lines, ...preview.ignored.map((warning) => paint("yellow", `${warning}.`))];
 }
 
 function summarizeDiffs({ stack, differences }: Preview, paint: Paint): string {

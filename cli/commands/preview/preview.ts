@@ -7,6 +7,7 @@ import { escapeControlCharacters } from "../../../lib/util/escape";
 import type { ResourceView } from "../../../policy/resources";
 import { findViolations, readStackSettings } from "../../../policy/rules";
 import { readSettings } from "../../../settings";
+import { describeMisplacedKeys } from "../../../settings/misplaced-keys";
 import { FixtureRun, runFixture } from "../../offline/fixtures";
 import type { RegisteredResource } from "../../offline/resource-recorder";
 import { projectDir } from "../../project/paths";
@@ -55,6 +56,7 @@ export async function preview(stack: string, golden = readGoldenFile(stack), dir
   return {
     stack,
     unread: unresolved,
+    ignored: userProgram === undefined ? describeMisplacedKeys(directory, stack, config) : [],
     resources: userProgram === undefined ? resources : maskSecretInputs(resources, run),
     differences: golden === undefined ? undefined : diffResources(parseResources(golden, secrets), resources),
     violations: findViolations(run.resources.map(toPolicyResource), settings),

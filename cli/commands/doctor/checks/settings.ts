@@ -28,14 +28,14 @@ export function checkSettings({ settings, findings, hasExternalSettings }: Plann
   const warnings = collectWarnings(settings, settings.region, { hasExternalSettings }).filter(
     (line) => !/^consul:servers\S*\.zone /.test(line),
   );
-  return [...findings, ...warnings.map(toFinding), ...checkRegistryLogin(settings)];
+  return [...findings, ...warnings.map((warning) => warn(...splitWarning(warning))), ...checkRegistryLogin(settings)];
 }
 
 /** A warning is a statement, followed by its fix. */
-function toFinding(warning: string): Finding {
+export function splitWarning(warning: string): [message: string, fix: string] {
   const [, message = warning, fix = `See ${formatDocsPath("reference/settings.md")}`] =
     /^(.*?)\. (.*)$/.exec(warning) ?? [];
-  return warn(message, `${fix.charAt(0).toUpperCase()}${fix.slice(1)}.`);
+  return [message, `${fix.charAt(0).toUpperCase()}${fix.slice(1)}.`];
 }
 
 function checkRegistryLogin({

@@ -64,6 +64,20 @@ describe("the settings that doctor checks", function () {
       deepEqual(listNotOk(await checkStackFile()), []);
     });
 
+    it("fail if Pulumi would ignore one", async () => {
+      const { config } = JSON.parse(renderStackFile(region, settings)) as { config: object };
+      const file = { config: { ...config, "consul-alicloud:dns": {} }, "consul:apps": [] };
+      write("Pulumi.trial.yaml", JSON.stringify(file));
+
+      const report = await checkStackFile();
+      deepEqual(listNotOk(report), ["fail settings"]);
+      match(
+        JSON.stringify(report.checks),
+        /consul:apps is ignored.*under the first `config:`.*Rename it to consul:dns/,
+      );
+      doesNotMatch(JSON.stringify(report.checks), /is valid/);
+    });
+
     it("are decrypted by the Pulumi CLI, and masked in the report", async () => {
       write(
         "Pulumi.trial.yaml",

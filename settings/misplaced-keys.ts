@@ -1,0 +1,97 @@
+// Pulumi ignores a stack file's unknown top-level keys, and passes any namespace on to the program.
+
+import { distance } from "fastest-levenshtein";
+import { basename } from "path";
+import { isMap, isNode, isScalar, Pair, visit } from "yaml";
+import { findStackFile, parsePulumiDocuments } from "./project-file";
+import { schema } from "./schema";
+
+/** The namespaces of Pulumi and the providers, each with its own keys that have the name of a setting. */
+const foreignNamespaces: ReadonlyMap<string, readonly string[]> = new Map([
+  ["alicloud", ["version"]],
+  ["kubernetes", ["version", "cluster"]],
+  ["pulumi", []],
+]);
+
+/**
+ * Returns a warning for each key of a stack that has no effect where it is.
+ * @param projectDir holds Pulumi.yaml.
+ * @param config the configuration that the program receives
+ */
+export function describeMisplacedKeys(
+  projectDir: string,
+  stack: string,
+  config: Readonly<Record<string, string>>,
+): string[] {
+  const file = findStackFile(projectDir, stack);
+
+  return [...(file === undefined ? [] : describeKeysOutsideConfig(file)), ...Object.keys(config).flatMap(describeKey)];
+}
+
+function describeKey(key: string): string[] {
+  const correct = correctKey(key);
+  if (correct === undefined || correct === key) return [];
+
+  return [`${key} is ignored, because settings have the namespace consul. Rename it to ${correct}`];
+}
+
+function describeKeysOutsideConfig(file: string): string[] {
+  const [first, ...others] = parsePulumiDocuments(file).map(({ contents }) => (isMap(contents) ? contents.items : []));
+  const usedAnchors = (first ?? []).flatMap((pair) => (getKey(pair) === "config" ? listAliases(pair) : []));
+
+  // Pulumi reads only the first document.
+  const laterPairs = others.flat().flatMap((pair) => (getKey(pair) === "config" ? listChildren(pair) : pair));
+  const ignored = [
+    ...(first ?? []).filter((pair) => !listAnchors(pair).some((anchor) => usedAnchors.includes(anchor))),
+    ...laterPairs,
+  ];
+
+  return ignored.flatMap((pair) => {
+    const key = getKey(pair);
+    // At the top level, this one lists ESC environments.
+    const correct = key === "environment" ? undefined : correctKey(key);
+    if (correct === undefined) return [];
+
+    const place = laterPairs.includes(pair) ? "comes after `---`" : "is not under `config:`";
+    const rename = correct === key ? "" : `, and rename it to ${correct}`;
+    return `${key} is ignored, because it ${place} in ${basename(file)}. Indent it under the first \`config:\`${rename}`;
+  });
+}
+
+/** The config key that the user must have meant. Undefined if the key is not meant for this program or its providers. */
+function correctKey(key: string): string | undefined {
+  const [, namespace, name = ""] = /^(?:([\w.-]+):)?([\w.-]+)$/.exec(key) ?? [];
+  if (namespace === "consul") return key;
+
+  const isSetting = Object.hasOwn(schema.shape, name);
+  if (namespace === undefined || resemblesConsul(namespace)) return isSetting ? `consul:${name}` : undefined;
+
+  const ownKeys = foreignNamespaces.get(namespace);
+  if (ownKeys === undefined) return undefined;
+  return isSetting && !ownKeys.includes(name) ? `consul:${name}` : key;
+}
+
+function resemblesConsul(namespace: string): boolean {
+  const lowerCase = namespace.toLowerCase();
+  return lowerCase.includes("consul") || distance(lowerCase, "consul") <= 2;
+}
+
+function getKey({ key }: Pair): string {
+  return isScalar(key) ? String(key.value) : "";
+}
+
+function listChildren({ value }: Pair): Pair[] {
+  return isMap(value) ? value.items : [];
+}
+
+function listAnchors({ value }: Pair): string[] {
+  const anchors: string[] = [];
+  if (isNode(value)) visit(value, { Value: (_, { anchor }) => void (anchor !== undefined && anchors.push(anchor)) });
+  return anchors;
+}
+
+function listAliases({ value }: Pair): string[] {
+  const aliases: string[] = [];
+  if (isNode(value)) visit(value, { Alias: (_, { source }) => void aliases.push(source) });
+  return aliases;
+}
