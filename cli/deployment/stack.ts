@@ -189,13 +189,19 @@ async function readPulumiConfig(stackRef: string): Promise<PulumiConfig> {
 async function describeUnreadableStack(stackRef: string, { reason }: PulumiError): Promise<string> {
   if (!reason.startsWith("no stack named")) return `cannot read the stack ${stackRef}: ${reason}`;
 
-  const available = await runPulumi("stack", "ls", "--json")
-    .then((json) => (JSON.parse(json) as { name: string }[]).map(({ name }) => name).join(", ") || "none")
+  const available = await listBackendStacks()
+    .then((names) => names.join(", ") || "none")
     .catch(() => "unknown");
   return (
     `stack ${stackRef} not found in the Pulumi backend; available stacks: ${available}. ` +
     `Check the backend with \`pulumi whoami --verbose\`, or create the stack with \`pulumi stack init ${stackRef}\``
   );
+}
+
+/** Returns the names of the project's stacks in the Pulumi backend. */
+export async function listBackendStacks(): Promise<string[]> {
+  const stacks = JSON.parse(await runPulumi("stack", "ls", "--json")) as { name: string }[];
+  return stacks.map(({ name }) => name);
 }
 
 function selectComponent(

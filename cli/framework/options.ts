@@ -1,5 +1,6 @@
 import { Command, CommandUnknownOpts, InvalidArgumentError, Option, OptionValues } from "@commander-js/extra-typings";
 import { UsageError } from "./command";
+import { showProgress } from "./output";
 
 // Options that several commands share.
 
@@ -75,6 +76,14 @@ export async function resolveStack(argument: string | undefined, option: string 
   if (stack === undefined) {
     throw new UsageError("no stack selected. Pass --stack NAME, or run `pulumi stack select NAME`");
   }
+  return stack;
+}
+
+/** Like `resolveStack`, for a command whose result does not name the stack. */
+export async function resolveAndPrintStack(argument: string | undefined, option: string | undefined): Promise<string> {
+  const stack = await resolveStack(argument, option);
+
+  showProgress((argument ?? option) === undefined ? `Selected stack: ${stack}` : `Stack: ${stack}`);
   return stack;
 }
 

@@ -1,7 +1,7 @@
 import type { Command, OptionValues } from "@commander-js/extra-typings";
 import type { Deployment, DeploymentOptions } from "../deployment/deployment";
 import { defineCommand, Invocation, Subcommand, throwAsUsageError } from "../framework/command";
-import { resolveStack } from "../framework/options";
+import { resolveAndPrintStack } from "../framework/options";
 import type { Operation, PlanContext, RunOptions } from "./runner";
 import type { Plan } from "./steps";
 
@@ -30,7 +30,7 @@ export function defineOperation<Args extends unknown[], Options extends Operatio
   return defineCommand(create, async (invocation) => {
     const { options, write } = invocation;
     const operation = describe(invocation);
-    const stack = await resolveStack(undefined, options.stack);
+    const stack = await resolveAndPrintStack(undefined, options.stack);
 
     const { openDeployment, openServersDeployment } = await import("../deployment/deployment");
     const { runOperation } = await import("./runner");

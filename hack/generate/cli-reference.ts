@@ -20,7 +20,8 @@ Run \`npx consul-alicloud COMMAND OPTIONS\` [inside your project](../README.md).
 \`npm run COMMAND -- OPTIONS\` for every command but \`completion\`. Without the \`--\`, npm consumes the options. To parse or
 redirect an alias's output, use \`npm run --silent\`.
 
-Select the stack with \`--stack\`. If the usage line has \`[stack]\`, the first argument does the same.
+Select the stack with \`--stack\`. If the usage line has \`[stack]\`, the first argument does the same. Each command prints
+which stack it uses, except \`exec\` if you name one.
 
 Results go to standard output, and progress and errors to standard error.`;
 

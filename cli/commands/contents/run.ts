@@ -4,7 +4,7 @@ import type { Send } from "../../../lib/consul/api/client";
 import { formatSection } from "../../../lib/contents/format";
 import { Deployment, DeploymentOptions, openDeployment } from "../../deployment/deployment";
 import { throwAsUsageError, UsageError } from "../../framework/command";
-import { resolveStack } from "../../framework/options";
+import { resolveAndPrintStack } from "../../framework/options";
 import { showProgress } from "../../framework/output";
 import { abandonOnAbort, interruptedExitCode, waitForInterrupt } from "../../framework/signals";
 import { runOperation } from "../../operation/runner";
@@ -48,7 +48,7 @@ export async function runAction(
   write: (text: string) => void,
 ): Promise<number> {
   const operands = parseOperands(action, words, options.stack);
-  const target = { ...operands, stack: await resolveStack(operands.stack, options.stack) };
+  const target = { ...operands, stack: await resolveAndPrintStack(operands.stack, options.stack) };
 
   const running = action === "push" ? runPush(target, options, write) : runReadOnly(action, target, options, write);
   const exitCode = await running.catch(throwAsUsageError);

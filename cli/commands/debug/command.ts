@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import type { DeploymentOptions } from "../../deployment/deployment";
 import { defineCommand, formatExamples, Subcommand, throwAsUsageError } from "../../framework/command";
-import { resolveStack, withDeploymentOptions } from "../../framework/options";
+import { resolveAndPrintStack, withDeploymentOptions } from "../../framework/options";
 import { waitForInterrupt } from "../../framework/signals";
 
 const description = `Collect a debug bundle: the status, each server's journal, systemd units, disk usage and Consul \
@@ -27,7 +27,7 @@ export function createDebugCommand(cloud?: DeploymentOptions["cloud"]): Subcomma
         .addHelpText("after", examples),
 
     async ({ args: [argument], options, write }) => {
-      const stack = await resolveStack(argument, options.stack);
+      const stack = await resolveAndPrintStack(argument, options.stack);
       const { openDeployment } = await import("../../deployment/deployment");
       const { createBundle } = await import("./bundle");
 

@@ -1,7 +1,7 @@
 import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
 import type { DeploymentOptions } from "../../deployment/deployment";
 import { defineCommand, formatExamples, Subcommand, throwAsUsageError } from "../../framework/command";
-import { collectValues, resolveStack, withDeploymentOptions } from "../../framework/options";
+import { collectValues, resolveAndPrintStack, resolveStack, withDeploymentOptions } from "../../framework/options";
 import { waitForInterrupt } from "../../framework/signals";
 import { parseCommandLine } from "./arguments";
 import type { StandardStreams } from "./output";
@@ -63,7 +63,9 @@ export function createExecCommand(cloud?: DeploymentOptions["cloud"], streams: S
 
     async ({ args: [words], options }) => {
       const commandLine = parseCommandLine(words, options.server);
-      const stack = await resolveStack(commandLine.stack, options.stack);
+      // Scripts that name the stack get only Consul's own output, also on stderr.
+      const resolve = (commandLine.stack ?? options.stack) === undefined ? resolveAndPrintStack : resolveStack;
+      const stack = await resolve(commandLine.stack, options.stack);
       const { openDeployment } = await import("../../deployment/deployment");
       const { prepareExec, runExec } = await import("./exec");
 

@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import type { DeploymentOptions } from "../../deployment/deployment";
 import { defineCommand, formatExamples, Subcommand, throwAsUsageError } from "../../framework/command";
-import { resolveStack, withDeploymentOptions, withStackArgument } from "../../framework/options";
+import { resolveAndPrintStack, withDeploymentOptions, withStackArgument } from "../../framework/options";
 import { waitForInterrupt } from "../../framework/signals";
 import { defaultLines, parseLines, parseSince, parseUnit } from "./options";
 
@@ -50,7 +50,7 @@ export function createLogsCommand(cloud?: DeploymentOptions["cloud"], waitForSto
         .addHelpText("after", examples),
 
     async ({ args: [server], options, write }) => {
-      const stack = await resolveStack(undefined, options.stack);
+      const stack = await resolveAndPrintStack(undefined, options.stack);
       const { openDeployment } = await import("../../deployment/deployment");
       const { printLogs } = await import("./logs");
 

@@ -1,7 +1,7 @@
 import { loadCloudConfig } from "../../../settings";
 import { Deployment, openDeployment, openServersDeployment } from "../../deployment/deployment";
 import { throwAsUsageError, UsageError } from "../../framework/command";
-import { resolveStack } from "../../framework/options";
+import { resolveAndPrintStack } from "../../framework/options";
 import { showProgress } from "../../framework/output";
 import { interruptedExitCode, waitForInterrupt } from "../../framework/signals";
 import { Operation, runOperation, RunOptions } from "../../operation/runner";
@@ -17,6 +17,7 @@ import { SnapshotResult } from "./result";
 import { save } from "./save";
 import { saveStale } from "./save-stale";
 import { checkEndpoint, fetchFromSource, isFileSource, listSource, openSource, Source, SourceOptions } from "./source";
+import { rejectStackOperand } from "./stack-operand";
 import { verify } from "./verify";
 import { BackupsOptions, verifyBackups } from "./verify-backups";
 
@@ -71,7 +72,7 @@ const actions = {
     checkVerifyArguments(operand, options);
     const { backups, from, stack } = options;
     if (backups) {
-      return verifyBackups(await resolveStack(undefined, stack), options, workspace).catch(throwAsUsageError);
+      return verifyBackups(await resolveAndPrintStack(undefined, stack), options, workspace).catch(throwAsUsageError);
     }
 
     if (from !== undefined) {
@@ -91,6 +92,14 @@ const actions = {
 
 export type ActionName = keyof typeof actions;
 
+/** Of the actions whose operand is a snapshot. */
+const usages: Readonly<Partial<Record<ActionName, string>>> = {
+  save: "save",
+  download: "download --output FILE",
+  restore: "restore SNAPSHOT",
+  verify: "verify",
+};
+
 /** Runs an action and prints its result. Its temporary files are removed, also after Ctrl-C. @returns the exit code */
 export async function runAction(
   name: ActionName,
@@ -99,6 +108,7 @@ export async function runAction(
   write: (text: string) => void,
 ): Promise<number> {
   checkLocationOptions(options);
+  await checkOperand(name, operand, options);
 
   const workspace = new Workspace();
   const finished = new AbortController();
@@ -131,13 +141,21 @@ async function openSourceWithoutServers(
 }
 
 async function openServers(options: ActionOptions, stack?: string): Promise<Deployment> {
-  return openServersDeployment(await openDeployment(await resolveStack(stack, options.stack), options));
+  return openServersDeployment(await openDeployment(await resolveAndPrintStack(stack, options.stack), options));
 }
 
 function connect(options: ActionOptions, workspace: Workspace, stack?: string): Promise<SnapshotContext> {
   return openServers(options, stack)
     .then((deployment) => createSnapshotContext(deployment, workspace))
     .catch(throwAsUsageError);
+}
+
+/** With --stack, the operand cannot be meant as a stack. With --from, that of `restore` is one. */
+async function checkOperand(name: ActionName, operand: string | undefined, options: ActionOptions): Promise<void> {
+  const usage = usages[name];
+  if (usage === undefined || operand === undefined || (options.stack ?? options.from ?? options.backups)) return;
+
+  await rejectStackOperand(operand, usage);
 }
 
 function checkRestoreArguments(operand: string | undefined, options: ActionOptions): void {

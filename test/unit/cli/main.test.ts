@@ -151,16 +151,19 @@ describe("consul-alicloud", () => {
 });
 
 describe("the stack that a command acts on", () => {
-  /** Runs `preview` with a fake Pulumi CLI. No stack here has a file, so the error shows which one was chosen. */
-  function previewWith(pulumiScript: string, ...args: string[]): string {
+  /** Runs a command that must end with a usage error, with a fake Pulumi CLI. */
+  function failWith(pulumiScript: string, ...args: string[]): string {
     const bin = createTempDir();
     writeFileSync(join(bin, "pulumi"), `#!/bin/sh\n${pulumiScript}\n`, { mode: 0o755 });
     const env = { ...process.env, PATH: `${bin}${delimiter}${process.env.PATH ?? ""}` };
-    const result = spawnSync(process.execPath, ["cli/bin.js", "preview", ...args], { cwd: programDir, env });
+    const result = spawnSync(process.execPath, ["cli/bin.js", ...args], { cwd: programDir, env });
 
     equal(result.status, 2);
     return result.stderr.toString();
   }
+
+  /** No stack here has a file, so the error shows which one was chosen. */
+  const previewWith = (pulumiScript: string, ...args: string[]) => failWith(pulumiScript, "preview", ...args);
 
   it("is the selected Pulumi stack by default", () => {
     match(previewWith("echo acme/selected"), /Pulumi\.selected\.yaml not found/);
@@ -172,6 +175,31 @@ describe("the stack that a command acts on", () => {
 
   it("must be given if none is selected", () => {
     match(previewWith("exit 255"), /no stack selected\. Pass --stack NAME/);
+  });
+
+  for (const line of [
+    "snapshot save",
+    "rotate gossip",
+    "contents diff",
+    "logs consul-1",
+    "debug",
+    "exec -- consul info",
+  ]) {
+    it(`is printed first by \`${line}\``, () => {
+      match(failWith("echo other", ...line.split(" ")), /^Selected stack: other\n/);
+    });
+  }
+
+  it("is printed also if it is named", () => {
+    match(failWith("echo other", "server", "restart", "--stack", "named"), /^Stack: named\n/);
+  });
+
+  it("is not the operand of `snapshot save`, also if it has no file", () => {
+    const pulumi = `[ "$2" = ls ] && echo '[{"name": "from-esc"}]' || echo other`;
+
+    match(failWith(pulumi, "snapshot", "save", "from-esc"), /^snapshot: from-esc is a stack.* save --stack from-esc`/);
+    match(failWith(pulumi, "snapshot", "save", "before"), /^Selected stack: other\n/);
+    match(failWith(pulumi, "snapshot", "save", "./from-esc"), /^Selected stack: other\n/);
   });
 
   it("is the first operand of `contents`, unless that is a path or --stack is given", () => {
