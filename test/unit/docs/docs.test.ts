@@ -94,6 +94,15 @@ describe("the manual", () => {
     ok(read("README.md").includes(`consul-alicloud-${version}.tgz`));
   });
 
+  it("indents settings, so that they can be pasted under `config:` as they are", () => {
+    const misplaced = documents.flatMap((document) =>
+      [...read(document).matchAll(/^( *)```yaml\n([^]*?)^\1```/gm)].flatMap(([, margin = "", block = ""]) =>
+        new RegExp(`^${margin}(consul|alicloud):\\w+:`, "m").test(block) ? [document] : [],
+      ),
+    );
+    deepEqual(misplaced, []);
+  });
+
   it("uses the default Consul version in the manifest that users apply unchanged", () => {
     ok(read("examples/login/orders.yaml").includes(`hashicorp/consul:${pinnedVersion}`));
   });
