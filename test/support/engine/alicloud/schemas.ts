@@ -36,7 +36,7 @@ const instanceSchema: Schema = {
   forceNew: ["availabilityZone", "systemDiskCategory", "systemDiskEncrypted", "dedicatedHostId"],
   computed: [
     ...["status", "instanceChargeType", "period", "description", "keyName", "roleName", "resourceGroupId"],
-    ...["systemDiskEncrypted", "systemDiskPerformanceLevel", "maintenanceAction", "secondaryPrivateIps"],
+    ...["systemDiskEncrypted", "systemDiskPerformanceLevel", "maintenanceAction", "secondaryPrivateIps", "stoppedMode"],
   ],
   listSuppressed: ({ instanceChargeType, renewalStatus }) => {
     if (instanceChargeType !== "PrePaid") return [...subscriptionInputs, "forceDelete"];
