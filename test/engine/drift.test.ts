@@ -157,7 +157,7 @@ describe("a change in the console", function () {
         if (!flag) await up();
         editInstance(project.regionFile, "consul-3", { status: "Stopped" });
 
-        match(await project.expectFailure(`${project.up} ${flag}`), /consul-3 \(\S+\) is Stopped/);
+        match(await project.expectFailure(`${project.up} ${flag}`), /consul-3 \(\S+\)(: the instance)? is Stopped/);
         deepEqual(drainStops(), []);
       });
 

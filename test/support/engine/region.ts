@@ -19,6 +19,8 @@ import { Job, SimulatedCloud } from "../alicloud/simulated-cloud";
 // instances, and the program's quorum gate probes them. Consul is healthy on every running instance.
 
 export interface FakeInstance {
+  /** Of the Consul that it was created with. Defaults to its tag, which can be removed. */
+  datacenter?: string | undefined;
   /** The server's name. The instance's own is in `properties`, and can change. */
   readonly name: string;
   address: string;
@@ -245,11 +247,14 @@ function simulateCommand(region: Region, id: string, command: Command): CommandR
   return { output: "" };
 }
 
-const datacenterTag = "consul-datacenter";
+function getDatacenter({ datacenter, tags }: FakeInstance): string | undefined {
+  return datacenter ?? tags["consul-datacenter"];
+}
 
 /** Returns what quorum.sh prints on an instance: every running instance of its datacenter is a healthy voter. */
-function simulateQuorumProbe(region: Region, { name, version, tags }: FakeInstance, sampleCount: number): string {
-  const peers = Object.values(region.instances).filter((peer) => peer.tags[datacenterTag] === tags[datacenterTag]);
+function simulateQuorumProbe(region: Region, instance: FakeInstance, sampleCount: number): string {
+  const { name, version } = instance;
+  const peers = Object.values(region.instances).filter((peer) => getDatacenter(peer) === getDatacenter(instance));
   const running = peers.filter(({ status, isConsulStopped }) => status === "Running" && isConsulStopped !== true);
   const names = running.map((peer) => peer.name).sort();
   if (!names.includes(region.leader ?? "")) region.leader = names[0];

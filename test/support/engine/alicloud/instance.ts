@@ -32,6 +32,7 @@ export async function createInstance(regionFile: string, id: string, inputs: Pro
       status: "Running",
       tags,
       configDigest: expandConfigTags(tags)["consul-config"] ?? "",
+      datacenter: tags["consul-datacenter"],
       version: tags["consul-version"] ?? "",
       userData: inputs.userData as string | undefined,
       disks: [],
