@@ -322,7 +322,7 @@ function validateGateSkip({ servers, gate }: ParsedSettings, report: IssueReport
     if (!serverNames.has(name)) report(["gate", "skip"], `unknown server: must be ${expected}`, name);
   }
 
-  // On Kubernetes, `gate.skip` may list every server so that `pulumi up` replaces unresponsive pods (docs/runbooks/certificate-expired.md).
+  // On Kubernetes, `gate.skip` may list every server, so that `pulumi up` replaces pods that run but cannot elect a leader.
   if (servers?.platform !== "ecs") return;
 
   const failureTolerance = Math.floor((nodes.length - 1) / 2);

@@ -132,31 +132,24 @@ export function createFileMounts(
   return [createConfigMount(component, files), buildSecretMount(secret.metadata.name)];
 }
 
-/**
- * Creates a ConfigMap as in `createConfigMount`, and a Secret that is updated in place, so that running pods get its
- * changes. The Secret is named after the ConfigMap: a rollout replaces both, and pods of the old revision keep theirs.
- * @param items maps the Secret's keys to paths. By default, each key becomes a file of the same name.
- */
-export function createReloadableMounts(
-  component: Component,
-  files: Files,
-  secretFiles: Files,
-  secretOptions: pulumi.CustomResourceOptions,
-  items?: inputs.core.v1.SecretVolumeSource["items"],
-): { mounts: [config: Mount, secrets: Mount]; secret: Secret } {
-  const { configMapName, secretName, secret } = createRevision(component, files, secretFiles, secretOptions);
-  return { mounts: [buildConfigMount(configMapName), buildSecretMount(secretName, items)], secret };
+interface SecretOptions extends pulumi.CustomResourceOptions {
+  /** Maps the Secret's keys to paths. By default, each key becomes a file of the same name. */
+  readonly items?: inputs.core.v1.SecretVolumeSource["items"];
+  readonly annotations?: Readonly<Record<string, string>>;
 }
 
 /**
- * Like `createReloadableMounts`, but each version of `files` is a Pulumi resource of its own. A failed update deletes
- * nothing, so a rollback finds the previous objects unchanged, and restarts no pod that still mounts them.
+ * Creates a ConfigMap as in `createConfigMount`, and a Secret that is updated in place, so that running pods get its
+ * changes. The Secret is named after the ConfigMap: a rollout replaces both, and pods of the old revision keep theirs.
+ *
+ * Each version of `files` is a Pulumi resource of its own. A failed update deletes nothing, so a rollback finds the
+ * previous objects unchanged, and restarts no pod that still mounts them.
  */
 export function createRevertibleMounts(
   component: Component,
   files: Files,
   secretFiles: Files,
-  secretOptions: pulumi.CustomResourceOptions,
+  { items, ...secretOptions }: SecretOptions,
 ): { mounts: [config: Mount, secrets: Mount]; secret: Promise<Secret> } {
   // A promise, because `apply` would leave the objects out of a preview in which the files are unknown.
   const revision = chooseSuffix(component, files).then((suffix) =>
@@ -166,7 +159,7 @@ export function createRevertibleMounts(
   const secretName = pulumi.output(revision.then((created) => created.secretName));
 
   return {
-    mounts: [buildConfigMount(configMapName), buildSecretMount(secretName)],
+    mounts: [buildConfigMount(configMapName), buildSecretMount(secretName, items)],
     secret: revision.then(({ secret }) => secret),
   };
 }
@@ -185,8 +178,8 @@ function createRevision(
   component: Component,
   files: Files,
   secretFiles: Files,
-  secretOptions: pulumi.CustomResourceOptions,
-  suffix = "",
+  { annotations, ...secretOptions }: SecretOptions,
+  suffix: string,
 ): { configMapName: pulumi.Output<string>; secretName: pulumi.Output<string>; secret: Secret } {
   const { name, namespace, labels, parent } = component;
   const configMapName = createConfigMap(component, files, suffix);
@@ -194,7 +187,7 @@ function createRevision(
   const secretName = configMapName.apply((generated?: string) => `${name}-secrets-${shortDigest(generated ?? "")}`);
 
   const data = pulumi.secret(pulumi.output(secretFiles).apply(encodeSecretData));
-  const metadata = { name: secretName, namespace, labels };
+  const metadata = { name: secretName, namespace, labels, annotations };
   const secret = new Secret(
     `${name}-secrets${suffix}`,
     { metadata, type: "Opaque", data },

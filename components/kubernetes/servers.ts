@@ -26,9 +26,9 @@ import {
   podSecurityContext,
 } from "./pod";
 import { PodRollout } from "./rollout";
-import { createServerFiles, readDeployedTarget } from "./server-files";
+import { createServerFiles } from "./server-files";
 import { createServerServices, getServerPorts } from "./server-services";
-import { createStorage } from "./storage";
+import { buildNfsInitContainer, createStorage } from "./storage";
 
 export interface KubernetesServersArgs {
   readonly cluster: ClusterAccess;
@@ -58,10 +58,17 @@ const watchdogMount: Mount = {
 /** Runs the Consul servers as a StatefulSet, with their data in PersistentVolumeClaims that outlive it. */
 export function createKubernetesServers(args: KubernetesServersArgs): KubernetesServers {
   const { cluster, servers, trust, transport, lock } = args;
-  const { settings } = cluster;
+  const { settings, getKubectlOptions } = cluster;
   const component = createComponent("KubernetesServers", "server", cluster);
   const { name, namespace, labels, parent } = component;
-  const rollout = new PodRollout({ transport, settings, trust, lock, pollIntervalMs: defaultPollIntervalMs });
+  const rollout = new PodRollout({
+    transport,
+    settings,
+    trust,
+    lock,
+    getKubectlOptions,
+    pollIntervalMs: defaultPollIntervalMs,
+  });
 
   const podNames = trust.servers.map((server) => server.name);
   const files = createServerFiles(component, args, rollout);
@@ -71,9 +78,8 @@ export function createKubernetesServers(args: KubernetesServersArgs): Kubernetes
   const mounts = [...files.mounts, storage.mount, buildTmpMount(), watchdogMount];
   const serviceAccountName = createServiceAccount(component, serverStatefulSetName);
 
-  // A server in consul:gate.skip may never become ready, and dependent resources must not wait for it.
-  const skipsServers = settings.gate.skip.length > 0;
-  const annotations = { ...rollout.target, ...(skipsServers ? skipAwait : {}) };
+  // The provider would wait for pods that only the rollout can replace, and that comes after it.
+  const annotations = { ...rollout.target, ...skipAwait };
 
   const statefulSet = new StatefulSet(
     name,
@@ -85,7 +91,8 @@ export function createKubernetesServers(args: KubernetesServersArgs): Kubernetes
         selector: { matchLabels: labels },
         // No pod becomes ready until a quorum is running, so they cannot start one at a time.
         podManagementPolicy: "Parallel",
-        updateStrategy: { type: "RollingUpdate" },
+        // A rolling update would stop a second server while one is down.
+        updateStrategy: { type: "OnDelete" },
         persistentVolumeClaimRetentionPolicy: { whenDeleted: "Retain", whenScaled: "Retain" },
         revisionHistoryLimit: 10,
         template: {
@@ -101,14 +108,13 @@ export function createKubernetesServers(args: KubernetesServersArgs): Kubernetes
       dependsOn: [...storage.claims, files.secret],
       // The claims are separate resources. Changing the template would only force a replacement of the StatefulSet.
       ignoreChanges: ["spec.volumeClaimTemplates"],
-      // Servers restart one at a time, and each takes 40 to 70 s to rejoin with its new IP address.
-      customTimeouts: { create: "15m", update: "1h", delete: "15m" },
+      customTimeouts: { delete: "15m" },
     },
   );
   createDisruptionBudget(component);
 
-  const ready = rollout.converge([statefulSet.id, api.id], files.reload).apply((): pulumi.Resource[] => [parent]);
-  const preflight = rollout.createPreflight(settings.cluster?.namespace, () => readDeployedTarget(cluster));
+  const ready = rollout.converge([statefulSet.id, api.id], statefulSet).apply((): pulumi.Resource[] => [parent]);
+  const preflight = rollout.createPreflight(settings.cluster?.namespace);
   return { preflight, ready, retire: (after) => rollout.retireCredentials([ready, after]) };
 }
 
@@ -126,10 +132,11 @@ function buildServerPodSpec(
   serviceAccountName: pulumi.Output<string>,
 ): inputs.core.v1.PodSpec {
   const labelSelector = { matchLabels: buildLabels("server") };
+  const image = resolveConsulImage(cluster.settings, servers.image);
 
   return buildPodSpec({
     name: "consul",
-    image: resolveConsulImage(cluster.settings, servers.image),
+    image,
     command,
     env: [
       buildFieldRefEnvVar("POD_NAME", "metadata.name"),
@@ -142,6 +149,7 @@ function buildServerPodSpec(
     mounts,
     spec: {
       serviceAccountName,
+      initContainers: servers.storage.nfs && [buildNfsInitContainer(image.name, servers.resources)],
       priorityClassName: servers.priorityClassName,
       // Long enough for before-stop.sh (60 s) and Consul's own shutdown.
       terminationGracePeriodSeconds: 90,

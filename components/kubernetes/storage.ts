@@ -3,11 +3,13 @@ import { PersistentVolumeClaim } from "@pulumi/kubernetes/core/v1/persistentVolu
 import type { Provider } from "@pulumi/kubernetes/provider";
 import type * as inputs from "@pulumi/kubernetes/types/input";
 import * as pulumi from "@pulumi/pulumi";
+import { readScript, stripComments } from "../../lib/consul/scripts";
 import { podLayout } from "../../lib/pod/pod";
 import { getClaimName, nfsClaimName } from "../../lib/update/resource-names";
 import { KubernetesServersSettings } from "../../settings";
+import { buildFieldRefEnvVar } from "./app-environment";
 import { Component, skipAwait } from "./objects";
-import { Mount } from "./pod";
+import { containerSecurityContext, Mount } from "./pod";
 
 type StorageSettings = KubernetesServersSettings["storage"];
 
@@ -56,6 +58,26 @@ export function createStorage(
   });
 
   return { claims, mount, volumeClaimTemplates: [{ metadata: { name: mount.name }, spec }] };
+}
+
+/** The kubelet would create a server's directory as root, and applies no `fsGroup` to NFS. So this creates it first. */
+export function buildNfsInitContainer(
+  image: pulumi.Input<string>,
+  resources: inputs.core.v1.ResourceRequirements,
+): inputs.core.v1.Container {
+  const script = stripComments(readScript("pod/nfs-directory.sh"));
+
+  return {
+    name: "create-directory",
+    image,
+    imagePullPolicy: "IfNotPresent",
+    command: ["/bin/sh", "-c", script, "nfs-directory.sh", `${podLayout.dataDir}/$(POD_NAME)`],
+    env: [buildFieldRefEnvVar("POD_NAME", "metadata.name")],
+    resources,
+    securityContext: containerSecurityContext,
+    terminationMessagePolicy: "FallbackToLogsOnError",
+    volumeMounts: [{ name: "data", mountPath: podLayout.dataDir }],
+  };
 }
 
 function createNfsClaim(

@@ -70,6 +70,8 @@ export interface HostState {
   readonly id: string;
   /** "Running" in normal operation, "missing" if the host does not exist, or another platform status. */
   readonly status: string;
+  /** Why a pod is not running, if Kubernetes says so. */
+  readonly error?: string;
   /** If the status is "missing": why there is no host, and the fix. */
   readonly missingReason?: string;
   /** The command that an operator can run to start or restart the host. */
@@ -218,7 +220,7 @@ export function requiredSamples(query: QuorumQuery): number {
   return precedesStop(query) ? sampling.samples : 1;
 }
 
-/** Whether a server will be stopped if the check passes. A StatefulSet rollout does so without naming a candidate. */
+/** Whether a server will be stopped if the check passes. A scale-down of pods does so without naming a candidate. */
 function precedesStop(query: QuorumQuery): boolean {
   return query.beforeRestart ?? query.candidate !== undefined;
 }
@@ -294,7 +296,8 @@ function describeDownHost(server: Server): Blocker {
 
   const canStart = host.status === "Stopped" && host.restartCommand !== undefined;
   const hint = canStart ? `start it: \`${host.restartCommand}\`` : undefined;
-  return { server: server.name, message: `(${host.id}) is ${host.status}`, hint };
+  const cause = host.error === undefined ? "" : ` (${host.error})`;
+  return { server: server.name, message: `(${host.id}) is ${host.status}${cause}`, hint };
 }
 
 /**

@@ -2,13 +2,22 @@
 
 import { mapConcurrently } from "../util/collections";
 import { ports } from "../consul/config/node-config";
-import type { ApiResponse, KubernetesApi } from "./api";
+import { ApiResponse, hasStatus, KubernetesApi } from "./api";
 import type { ObjectMeta, Pod } from "./pod";
 
 type PodReference = Pick<ObjectMeta, "namespace" | "name">;
 
 function getPodPath({ namespace, name }: PodReference): string {
   return `/api/v1/namespaces/${namespace}/pods/${name}`;
+}
+
+/** Does nothing if the pod is gone, or if another has taken its name. */
+export async function deletePod(api: KubernetesApi, pod: PodReference & Pick<ObjectMeta, "uid">): Promise<void> {
+  try {
+    await api("DELETE", getPodPath(pod), { preconditions: { uid: pod.uid } });
+  } catch (error) {
+    if (!hasStatus(error, 404, 409)) throw error;
+  }
 }
 
 /** Sends a GET request through the API server's proxy. It needs the permission to get pods/proxy. */

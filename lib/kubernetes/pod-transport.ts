@@ -1,6 +1,6 @@
 import { renderPlainCommand } from "../consul/commands";
 import { listServerPods, serverStatefulSetName } from "../pod/pod";
-import { isPodReady, Pod } from "./pod";
+import { explainNotRunning, isPodReady, Pod } from "./pod";
 import { ExitError } from "../transport/execute";
 import type { KubectlOptions } from "./kubectl";
 import * as kubectl from "./kubectl";
@@ -10,6 +10,7 @@ interface PodSummary {
   readonly name: string;
   readonly status: string;
   readonly isReady: boolean;
+  readonly error: string | undefined;
 }
 
 /** How many agents a request tries, one after another, before the servers count as unreachable. */
@@ -39,6 +40,7 @@ export function createPodTransport(count: number, getKubectlOptions: () => Promi
           id: name,
           name,
           status: pod.status,
+          ...(pod.error !== undefined && { error: pod.error }),
           restartCommand: `kubectl -n ${cluster.namespace} delete pod ${name}`,
         };
       });
@@ -81,7 +83,12 @@ export function createAgentTransport(
 async function listPods(cluster: KubectlOptions, component: "server" | "agent"): Promise<PodSummary[]> {
   const selector = `app.kubernetes.io/name=consul,app.kubernetes.io/component=${component}`;
   const pods = await requireAccess(cluster, kubectl.listPods(cluster, selector));
-  return pods.map((pod) => ({ name: pod.metadata.name, status: getPodStatus(pod), isReady: isPodReady(pod) }));
+  return pods.map((pod) => ({
+    name: pod.metadata.name,
+    status: getPodStatus(pod),
+    isReady: isPodReady(pod),
+    error: explainNotRunning(pod),
+  }));
 }
 
 /** @throws NonRetryableError, which lists the prerequisites, if kubectl is missing or access is denied */

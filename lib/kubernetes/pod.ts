@@ -97,13 +97,16 @@ interface ContainerStatus {
   readonly state?: {
     readonly running?: { readonly startedAt?: string };
     readonly waiting?: { readonly reason?: string; readonly message?: string };
-    readonly terminated?: {
-      readonly reason?: string;
-      readonly message?: string;
-      readonly exitCode: number;
-      readonly startedAt?: string;
-    };
+    readonly terminated?: Termination;
   };
+  readonly lastState?: { readonly terminated?: Termination };
+}
+
+interface Termination {
+  readonly reason?: string;
+  readonly message?: string;
+  readonly exitCode: number;
+  readonly startedAt?: string;
 }
 
 export function findCondition<T extends Pick<Condition, "type">>(
@@ -126,4 +129,36 @@ export function isPodReady({ metadata, status }: PodState): boolean {
 
 export function hasPodEnded({ status }: PodState): boolean {
   return status?.phase === "Succeeded" || status?.phase === "Failed";
+}
+
+/** In the order in which they start. */
+export function listContainerStatuses({ status }: Pod): ContainerStatus[] {
+  return [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])];
+}
+
+export const normalWaitingReasons = ["ContainerCreating", "PodInitializing"];
+
+/** Why a pod is not scheduled, or a container is not running. Undefined if it runs, or is starting normally. */
+export function explainNotRunning(pod: Pod): string | undefined {
+  const scheduled = findCondition(pod.status.conditions, "PodScheduled");
+  if (scheduled?.status === "False") return scheduled.message ?? scheduled.reason;
+
+  for (const { image, state: { waiting, terminated } = {}, lastState } of listContainerStatuses(pod)) {
+    const exit = waiting?.reason === "CrashLoopBackOff" ? lastState?.terminated : terminated;
+    if (exit !== undefined && exit.exitCode !== 0) return describeExit(exit);
+
+    const { reason, message } = waiting ?? {};
+    if (reason === undefined || normalWaitingReasons.includes(reason)) continue;
+    return reason.includes("Image") ? `cannot pull ${image}: ${message ?? reason}` : (message ?? reason);
+  }
+  return undefined;
+}
+
+/** The termination message is the end of the container's log. Consul starts a fatal error with an arrow. */
+function describeExit({ reason, message = "", exitCode }: Termination): string {
+  const lines = message.split("\n").filter((line) => line.trim() !== "");
+  const start = lines.findLastIndex((line) => line.startsWith("==> ") && !/^==> (Starting|Log data)/.test(line));
+  const error = lines.slice(start).join(" ").replace(/^==> /, "").replace(/\s+/g, " ").slice(0, 600);
+
+  return reason === "OOMKilled" || error === "" ? `exit code ${exitCode}, ${reason}` : error;
 }

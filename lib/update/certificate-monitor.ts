@@ -106,13 +106,6 @@ export class CertificateMonitor {
     this.renewedHosts.add(id);
   }
 
-  /** Lists the servers whose current certificate, or its CA, has expired. Ignores servers in gate.skip. */
-  async findExpiredServers(): Promise<string[]> {
-    const statuses = await this.getStatuses();
-    const expired = statuses.filter(({ until, now, hasExpiredCa }) => until <= now || hasExpiredCa);
-    return expired.map(({ host }) => host.name).filter((name) => !this.isSkipped(name));
-  }
-
   /** Returns the certificate status of the running servers. Calls are serialized, so most are served from the cache. */
   getStatuses(): Promise<CertificateStatus[]> {
     this.lastQuery = this.lastQuery.then(() => this.queryStatuses());

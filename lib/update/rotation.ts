@@ -3,6 +3,7 @@ import { buildGossipPattern, onlyAddsKeys } from "../consul/config/gossip";
 import { switchesLegacyCa } from "../consul/migration/steps";
 import { getRolloutTarget, getSigningCa, getTokenGenerations, RolloutTarget } from "../consul/versions/upgrade";
 import { findOutdatedAgents, Host } from "../transport/transport";
+import { listUsableHosts } from "./hosts";
 import { runStep } from "./run";
 import { steps } from "./steps";
 import type { ServersUpdate } from "./update";
@@ -82,12 +83,11 @@ export async function prepareRotation(
   current: Partial<RolloutTarget>,
   server?: string,
 ): Promise<void> {
-  const { gate, transport } = update;
   const rotationStep = planRotationStep(update, current);
   if (!rotationStep) return;
 
-  await gate.waitUntilUnblocked(`cannot update ${server ?? "the servers"} (configuration)`, server, async () => {
-    const peers = gate.filterActiveHosts(await transport.list()).filter(({ name }) => name !== server);
+  await update.gate.waitUntilUnblocked(`cannot update ${server ?? "the servers"} (configuration)`, server, async () => {
+    const peers = (await listUsableHosts(update)).filter(({ name }) => name !== server);
     return { reasons: await rotationStep(peers) };
   });
 }

@@ -17,7 +17,7 @@ import {
 } from "./changes/management-token";
 import { prepareToStop, setMinQuorum } from "./changes/raft";
 import { hasOtherUserData, repairInstance, restoreUserData, startStoppedInstance } from "./changes/repair";
-import { reloadServerPods } from "./changes/server-pods";
+import { reloadServerPods, renewPodCertificates, replaceServerPod } from "./changes/server-pods";
 import { needsUpgradeSnapshot, takeUpgradeSnapshot } from "./changes/upgrade-snapshot";
 import { defineStep } from "./run";
 
@@ -62,7 +62,7 @@ export const steps = {
   }),
   prepareToStop: defineStep({
     title: "Pass the quorum gate and transfer leadership",
-    when: "An ECS or local server must stop",
+    when: "A server must stop",
     lock: "required",
     apply: prepareToStop,
   }),
@@ -106,9 +106,22 @@ export const steps = {
   }),
   setMinQuorum: defineStep({
     title: "Set autopilot's `min_quorum`",
-    when: "It is not the number of servers, or server pods change",
+    when: "It is not the number of servers",
     lock: "required",
     apply: setMinQuorum,
+  }),
+  renewPodCertificates: defineStep({
+    title: "Reload outdated server pods",
+    when: "Their certificates are about to expire",
+    lock: "required",
+    check: hasExpiringCertificates,
+    apply: renewPodCertificates,
+  }),
+  replaceServerPod: defineStep({
+    title: "Replace a server pod",
+    when: "It is outdated or cannot start",
+    lock: "required",
+    apply: replaceServerPod,
   }),
   reloadServerPods: defineStep({
     title: "Reload server pods",

@@ -167,7 +167,7 @@ describe("day-two commands, with servers in Kubernetes", function () {
       const lost = [1, 2].map((i) => ({ node: cluster.nodes[i] ?? cluster.nodes[0], pod: `consul-server-${i}` }));
       await waitForWrite(cluster);
       const replicated = listAcknowledged(cluster);
-      await eventually("the survivor lags", () => inServer(`consul kv get -stale ${replicated.at(-1)}`));
+      await eventually("the survivor lags", () => inServer(`consul kv get -stale ${replicated.at(-1)?.key}`));
 
       try {
         for (const { node } of lost) await node.powerOff();
@@ -187,7 +187,7 @@ describe("day-two commands, with servers in Kubernetes", function () {
         await waitForWrite(cluster);
         const stored = await listLoadKeys();
         deepEqual(
-          replicated.slice(-10).filter((key) => !stored.includes(key)),
+          replicated.slice(-10).filter(({ key }) => !stored.includes(key)),
           [],
         );
       } finally {

@@ -177,7 +177,7 @@ describe("the dev stack, with servers and agents in one Kubernetes cluster", fun
     for (const node of cluster.nodes) await waitForNode(cluster, node, "Ready");
 
     await waitUntilCorrect(cluster, { seconds: 600 });
-    await cluster.kubectl.waitForRollout(consulNamespace, "statefulset/consul-server");
+    await dev.waitUntilReady("server");
     const value = await dev.consul("kv", "get", "before-power-loss");
     assert.equal(value, "kept\n");
   });

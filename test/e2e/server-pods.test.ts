@@ -9,7 +9,7 @@ import { serverPlacements } from "../support/e2e/cluster";
 import { DevStack, serverPods, useDevStack } from "../support/e2e/dev-stack";
 import { images } from "../support/e2e/images";
 import { buildServersConfig } from "../support/e2e/two-stacks";
-import { deployWriter, expectNoLostWrites, waitForWrite, writerApp } from "../support/e2e/write-load";
+import { deployWriter, waitForWrite, writerApp } from "../support/e2e/write-load";
 import { eventually } from "../support/harness/health";
 
 // Servers in Kubernetes, from the import of a legacy cluster's keys to their migration to ECS. The tests run in order.
@@ -27,8 +27,6 @@ describe("servers in pods", () => {
   });
 
   const sh = (script: string, pod: string = server) => dev.exec(pod, "sh", "-c", script);
-  const listLoadKeys = async () => (await dev.consul("kv", "get", "-keys", "-separator=", "load/")).split("\n");
-  const underWriteLoad = (work: () => Promise<unknown>) => expectNoLostWrites(dev.cluster, listLoadKeys, work);
 
   const waitUntilHealthy = () =>
     eventually(
@@ -119,7 +117,7 @@ describe("servers in pods", () => {
       match((await dev.stacks.cli("status dev")).stdout, /^consul-server-0 .* (199|200) days/m);
 
       dev.stacks.configure("dev", { "consul:gate": { waitMinutes: 1 }, "consul:logLevel": "info" });
-      match(await dev.stacks.upAndExpectFailure("dev"), /cannot update the servers, timed out[^]*consul-server-2/);
+      match(await dev.stacks.upAndExpectFailure("dev"), /timed out[^]*consul-server-2 cannot be scheduled/);
       deepEqual(await dev.listContainerIds("server"), containers);
     });
   });
@@ -158,26 +156,18 @@ describe("servers in pods", () => {
     it("load new ones without a restart", async () => {
       const containers = await dev.listContainerIds("server");
 
-      await underWriteLoad(() => dev.up({ "consul:certificates": { serverDays: 201 } }));
+      await dev.underWriteLoad(() => dev.up({ "consul:certificates": { serverDays: 201 } }));
 
       for (const pod of serverPods) await requestHttps(pod);
       deepEqual(await dev.listContainerIds("server"), containers);
     });
 
-    it("are replaced together if the update also changes the pods", async () => {
-      const readGeneration = () =>
-        dev.kubectl("get", "statefulset/consul-server", "-o", "jsonpath={.metadata.generation}");
-      const generation = await readGeneration();
-      dev.stacks.configure("dev", { "consul:certificates": { serverDays: 202 }, "consul:logLevel": "info" });
-      match(await dev.stacks.upAndExpectFailure("dev"), /the certificates of consul-server-0, .* have expired/);
+    it("load new ones before an update replaces them one at a time", async () => {
+      const changes = { "consul:certificates": { serverDays: 202 }, "consul:logLevel": "info" };
 
-      const deletePods = async () => {
-        await eventually("the rollout has not started", async () => ok((await readGeneration()) !== generation));
-        await openPage("docs/runbooks/certificate-expired.md", dev.stacks).run("delete pod");
-      };
-      await underWriteLoad(() => Promise.all([dev.up({ "consul:gate": { skip: serverPods } }), deletePods()]));
+      const replaced = await dev.listReplacedServers(() => dev.underWriteLoad(() => dev.up(changes)));
 
-      await dev.up({ "consul:gate": undefined });
+      deepEqual(replaced, serverPods);
       await waitUntilHealthy();
     });
   });

@@ -75,7 +75,6 @@ function testRefreshAndChange(components: readonly string[]): void {
     await project.expectSuccess("pulumi config set consul:telemetryRetention 300s");
     await project.expectSuccess(`${project.up} --refresh`);
 
-    // The older provider can return before a StatefulSet's rollout has started (pulumi/pulumi-kubernetes#4094).
     await kube.waitFor("every pod is replaced", async () => {
       const after = await listConsulPods();
       const kept = after.filter((uid) => before.includes(uid));

@@ -18,19 +18,21 @@ const getPodSpec = ({ inputs }: RegisteredResource) =>
   (inputs as { spec: { template: { spec: PodSpec } } }).spec.template.spec;
 
 describe("servers on Kubernetes", () => {
-  it("run the quorum gate before the StatefulSet is updated", async () => {
+  it("are prepared before the StatefulSet is updated", async () => {
     const { hooks } = getResource(await runFixture("dev"), "consul-server").options;
     deepEqual(hooks, { BeforeUpdate: ["consul-server-step"] });
   });
 
-  it("are awaited by Pulumi unless gate.skip lists one", async () => {
-    const isAwaited = async (skip: readonly string[]) => {
-      const run = await runFixture("dev", (config) => (config["consul:gate"] = JSON.stringify({ skip })));
-      const { metadata } = getResource(run, "consul-server").inputs as { metadata: { annotations: object } };
-      return !("pulumi.com/skipAwait" in metadata.annotations);
+  it("are neither replaced by Kubernetes nor awaited by the provider", async () => {
+    const { metadata, spec } = getResource(await runFixture("dev"), "consul-server").inputs as {
+      metadata: { annotations: Record<string, string> };
+      spec: { updateStrategy: object };
     };
 
-    deepEqual([await isAwaited([]), await isAwaited(["consul-server-2"])], [true, false]);
+    deepEqual(
+      { skipAwait: metadata.annotations["pulumi.com/skipAwait"], ...spec.updateStrategy },
+      { skipAwait: "true", type: "OnDelete" },
+    );
   });
 
   it("expose port 8503 on the pods and the headless Service only if gRPC is enabled", async () => {

@@ -1,6 +1,8 @@
 import * as k8s from "@kubernetes/client-node";
 import assert from "assert/strict";
 import { runFixture } from "../../cli/offline/fixtures";
+import { connectToApi } from "../../lib/kubernetes/api";
+import { readServerPods } from "../../lib/update/server-pods/stateful-set";
 import { useCleanups } from "../support/runner/cleanup";
 import { editConfigBlock } from "../support/program/edit";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
@@ -68,8 +70,6 @@ describe("Consul servers on a real API server", function () {
       const { metadata, status } = await apps.readNamespacedStatefulSet({ namespace, name: "consul-server" });
       // Until the controller has observed a change, the status describes the previous pods.
       assert.equal(status?.observedGeneration, metadata?.generation);
-      assert.equal(status?.updatedReplicas, count);
-      assert.equal(status.currentRevision, status.updateRevision);
       return all;
     });
 
@@ -195,51 +195,22 @@ describe("Consul servers on a real API server", function () {
     count.stop();
   });
 
-  it("rolls one pod at a time when a setting changes", async () => {
+  it("replaces no pod by itself, and recreates a deleted one with the new settings", async () => {
     const changed = await renderDev(undefined, { settings: { "consul:logLevel": "warn" } });
-    const findName = (stack: RenderedStack, kind: string) =>
-      stack.objects.find(
-        (object) => object.kind === kind && /^consul-server-(config|secrets)-[0-9a-f]{8}$/.test(object.metadata.name),
-      )?.metadata.name;
+    const ref = { api: await connectToApi({ kubeconfig: kube.kubeconfigFile }), namespace };
+    const listOutdated = async () => (await readServerPods(ref)).map(({ isOutdated }) => isOutdated);
 
-    assert.notEqual(findName(changed, "ConfigMap"), findName(current, "ConfigMap"));
-    assert.notEqual(findName(changed, "Secret"), findName(current, "Secret"));
-
-    const count = await kube.watchPods(namespace, selector);
     assert.deepEqual(await kube.apply(changed.objects), []);
+    assert.deepEqual(await listOutdated(), [true, true, true]);
 
-    for (const pod of await waitForReadyServers(3)) {
-      const mounted = pod.spec?.volumes?.find(({ name }) => name === "config")?.configMap?.name;
-      assert.equal(mounted, findName(changed, "ConfigMap"));
-    }
+    await core.deleteNamespacedPod({ namespace, name: "consul-server-0" });
+    await kube.waitFor("the pod is ready", async () => {
+      const [pod] = await readServerPods(ref);
+      assert.deepEqual({ state: pod?.state, isOutdated: pod?.isOutdated }, { state: "ready", isOutdated: false });
+    });
 
-    assert.equal(count.getMinReady(), 2);
-    count.stop();
-    // Pulumi deletes replaced objects at the end of an update.
-    await kube.remove(current.objects.filter(({ metadata }) => metadata.name === findName(current, "ConfigMap")));
-    current = changed;
-  });
-
-  it("needs the quorum gate, because Kubernetes stops a second server while one is down", async () => {
-    const setReady = (status: string) =>
-      core.patchNamespacedPodStatus(
-        {
-          name: "consul-server-0",
-          namespace,
-          body: { status: { conditions: [{ type: "Ready", status }] } },
-        },
-        k8s.setHeaderOptions("Content-Type", k8s.PatchStrategy.StrategicMergePatch),
-      );
-
-    await setReady("False");
-    const count = await kube.watchPods(namespace, selector);
-    const changed = await renderDev(undefined, { settings: { "consul:logLevel": "error" } });
-    assert.deepEqual(await kube.apply(changed.objects), []);
-
-    await kube.waitFor("a second server is stopped", () => Promise.resolve(void assert.equal(count.getMinReady(), 1)));
-    await setReady("True");
-    await waitForReadyServers(3);
-    count.stop();
+    assert.deepEqual(await listOutdated(), [false, true, true]);
+    await kube.remove(current.objects.filter(({ kind }) => kind === "ConfigMap"));
     current = changed;
   });
 
@@ -263,14 +234,14 @@ describe("Consul servers on a real API server", function () {
     assert.deepEqual(await listBoundVolumes(), before);
   });
 
-  it("scales to five with at most one of the original servers down", async () => {
+  it("scales to five without stopping a server", async () => {
     const five = await renderDev((servers) => (servers.count = 5));
     const count = await kube.watchPods(namespace, selector);
     assert.deepEqual(await kube.apply(five.objects), []);
 
     const all = await waitForReadyServers(5);
     assert.equal(new Set(all.map(({ spec }) => spec?.nodeName)).size, 5);
-    assert.ok(count.getMinReady() >= 2);
+    assert.equal(count.getMinReady(), 3);
 
     count.stop();
     await destroy(five);

@@ -9,10 +9,7 @@ const waitMinutes = 0.5;
 
 const pollIntervalMs = 1000;
 
-/**
- * Rejects a rotation that could not finish: it updates the servers' StatefulSet, and Pulumi waits for all its pods. If
- * no pod has to restart, the quorum gate does not run, and the update would time out without naming the server.
- */
+/** An update that restarts no pod only warns about one that is down, and a rotation could not confirm its new keys. */
 export async function assertServerPodsHealthy(deployment: Deployment): Promise<void> {
   const { servers, gate, migration } = deployment.settings;
   if (servers?.platform !== "kubernetes" || gate.skip.length > 0) return;

@@ -3,7 +3,7 @@ import { formatLabelSelector, hasStatus, KubernetesApi } from "../../kubernetes/
 import { isBeingRemoved, KubernetesNode } from "../../kubernetes/node";
 import { KubernetesObject, ObjectCache } from "../../kubernetes/object-cache";
 import { Condition, findCondition, Pod } from "../../kubernetes/pod";
-import { queryAgentPod } from "../../kubernetes/pod-api";
+import { deletePod, queryAgentPod } from "../../kubernetes/pod-api";
 import { Pending, poll } from "../../util/poll";
 import { buildPlacement, HealthCheck, Placement } from "./placement";
 import { Agent, RolloutState } from "./plan";
@@ -117,11 +117,7 @@ export class AgentDaemonSet {
   }
 
   async deletePod({ name, uid }: AgentPod): Promise<void> {
-    try {
-      await this.api("DELETE", `${this.podsPath}/${name}`, { preconditions: { uid } });
-    } catch (error) {
-      if (!hasStatus(error, 404, 409)) throw error;
-    }
+    await deletePod(this.api, { namespace: this.ref.namespace, name, uid });
     this.deleted.add(uid);
   }
 

@@ -1,4 +1,4 @@
-import { Condition, findCondition, Pod } from "../../kubernetes/pod";
+import { Condition, findCondition, listContainerStatuses, normalWaitingReasons, Pod } from "../../kubernetes/pod";
 
 export type PodPhase = "terminating" | "portsInUse" | "starting" | "error" | "unready" | "ready";
 
@@ -25,7 +25,6 @@ export interface AgentPod extends PodStatus {
 
 const overdueAfterSeconds = 30;
 const unacknowledgedAfterSeconds = 60;
-const normalWaitingReasons = ["ContainerCreating", "PodInitializing"];
 
 /** @param now the API server's clock */
 export function summarizePod(pod: Pod, now: number): AgentPod {
@@ -63,7 +62,8 @@ export function getNodeName({ spec }: Pod): string {
   return spec.nodeName ?? required?.nodeSelectorTerms[0]?.matchFields?.[0]?.values[0] ?? "";
 }
 
-function getPodStatus({ metadata, status }: Pod): PodStatus {
+function getPodStatus(pod: Pod): PodStatus {
+  const { metadata, status } = pod;
   if (metadata.deletionTimestamp !== undefined) return { phase: "terminating", detail: "Terminating" };
   if (findCondition(status.conditions, "Ready")?.status === "True") return { phase: "ready", detail: "Ready" };
   if (status.phase === "Failed") return describeError(status);
@@ -74,8 +74,7 @@ function getPodStatus({ metadata, status }: Pod): PodStatus {
     return { phase: "portsInUse", detail: "Unschedulable until another pod on the node releases the agent's ports" };
   }
 
-  const { initContainerStatuses = [], containerStatuses = [] } = status;
-  for (const { state } of [...initContainerStatuses, ...containerStatuses]) {
+  for (const { state } of listContainerStatuses(pod)) {
     const { waiting, terminated } = state ?? {};
     if (waiting?.reason !== undefined && !normalWaitingReasons.includes(waiting.reason)) return describeError(waiting);
     if (terminated && terminated.exitCode !== 0) {
@@ -83,7 +82,7 @@ function getPodStatus({ metadata, status }: Pod): PodStatus {
     }
   }
 
-  if (containerStatuses.some(({ state }) => state?.running !== undefined)) {
+  if (status.containerStatuses?.some(({ state }) => state?.running !== undefined)) {
     const isCache = metadata.labels?.["app.kubernetes.io/component"] === "cache";
     const cause = isCache ? "" : ", usually because it cannot reach the servers or they have no leader";
     return { phase: "unready", detail: `running but not ready${cause}` };

@@ -6,9 +6,9 @@ import { formatDocsPath } from "../../util/hints";
 import { runWithOneTimeKey } from "../../transport/encrypted-exchange";
 import { runOnHost } from "../../transport/transport";
 import { CertificateStatus, secondsPerDay } from "../certificate-monitor";
-import type { EcsUpdate } from "../update";
+import type { EcsUpdate, RemoteUpdate } from "../update";
 
-export async function hasExpiringCertificates({ certificates }: EcsUpdate): Promise<boolean> {
+export async function hasExpiringCertificates({ certificates }: RemoteUpdate): Promise<boolean> {
   return (await certificates.findDue()).length > 0;
 }
 

@@ -1,25 +1,80 @@
+import { hasStatus } from "../../kubernetes/api";
+import { deletePod, requestVolumeUpdates } from "../../kubernetes/pod-api";
 import { reloadServer } from "../../pod/server-files";
-import { runOnHost } from "../../transport/transport";
-import type { ServersUpdate } from "../update";
+import { NonRetryableError, runOnHost } from "../../transport/transport";
+import { getSecretName, isReady, ServerPod } from "../server-pods/pod-state";
+import {
+  getSecretPath,
+  readCurrentSecret,
+  readServerPods,
+  SecretData,
+  StatefulSetRef,
+} from "../server-pods/stateful-set";
+import type { RemoteUpdate, ServersUpdate } from "../update";
 
-export interface RunningPod {
-  readonly name: string;
-  readonly isReady: boolean;
+/** The StatefulSet recreates it from its current template. */
+export async function replaceServerPod(
+  { log }: ServersUpdate,
+  { api }: StatefulSetRef,
+  { name, object }: ServerPod,
+): Promise<void> {
+  log.progress(`${name}: replacing its pod`);
+  try {
+    if (object !== undefined) await deletePod(api, object.metadata);
+  } catch (cause) {
+    if (!hasStatus(cause, 403)) throw cause;
+    throw new NonRetryableError(`cannot replace ${name}: ${cause.message}. Let the deployer delete pods`, { cause });
+  }
 }
 
 /**
- * Reloads the servers that do not have this revision of their Secret yet, one at a time. Every update calls it, which
+ * A new pod cannot connect to peers whose certificates have expired. So the Secrets of outdated pods get the current
+ * credentials too, and all pods reload them.
+ */
+export async function renewPodCertificates(update: RemoteUpdate, ref: StatefulSetRef): Promise<void> {
+  update.log.info("the servers' certificates have expired or expire within a day; renewing them before any restart");
+  const current = await readCurrentSecret(ref);
+  const mounted = (await readServerPods(ref)).flatMap(({ object }) => (object && getSecretName(object.spec)) ?? []);
+
+  const secrets = [...new Set(mounted)];
+  for (const name of secrets.filter((secret) => secret !== current.name)) {
+    await ref.api("PATCH", getSecretPath(ref, name), { data: current.data });
+  }
+  await reloadPods(update, ref, secrets, current.data);
+}
+
+/**
+ * Reloads the servers that do not have the current revision of their Secret yet, one at a time. Every update calls it, which
  * finishes an interrupted one. A server that is not ready only causes a warning, as the update may be part of a repair.
  */
-export async function reloadServerPods(
+export async function reloadServerPods(update: ServersUpdate, ref: StatefulSetRef): Promise<void> {
+  const { name, data } = await readCurrentSecret(ref);
+  await reloadPods(update, ref, [name], data);
+}
+
+/** @param secrets the names of the Secrets that have this data */
+async function reloadPods(
   update: ServersUpdate,
-  revision: string,
-  listPods: () => Promise<readonly RunningPod[]>,
+  ref: StatefulSetRef,
+  secrets: readonly string[],
+  data: SecretData,
 ): Promise<void> {
+  const revision = Buffer.from(data.revision ?? "", "base64")
+    .toString()
+    .trim();
+  const mustReload = ({ state, object }: ServerPod): boolean =>
+    (state === "ready" || state === "running") && secrets.some((name) => object && getSecretName(object.spec) === name);
   const finished = new Set<string>();
 
   await update.gate.waitUntilUnblocked("cannot reload the servers", undefined, async () => {
-    for (const pod of await listPods()) {
+    const pods = (await readServerPods(ref)).filter(mustReload);
+    await requestVolumeUpdates(
+      ref.api,
+      pods.flatMap(({ object }) => object ?? []),
+      revision,
+    );
+
+    for (const pod of pods) {
       const reason = finished.has(pod.name) ? undefined : await reloadPod(update, pod, revision);
       if (reason !== undefined) return { reasons: [`${pod.name}: ${reason}`] };
       finished.add(pod.name);
@@ -31,14 +86,15 @@ export async function reloadServerPods(
 /** @returns why the update must wait for this pod, if it must */
 async function reloadPod(
   { transport, gate, log }: ServersUpdate,
-  { name, isReady }: RunningPod,
+  pod: ServerPod,
   revision: string,
 ): Promise<string | undefined> {
+  const { name } = pod;
   const result = await runOnHost(transport, { id: name, name, status: "Running" }, reloadServer);
   if ("output" in result) {
     return result.output.trim() === revision ? undefined : "its kubelet has not updated the Secret volume yet";
   }
-  if (isReady && !gate.isSkipped(name)) return result.problem;
+  if (isReady(pod) && !gate.isSkipped(name)) return result.problem;
 
   log.warn(
     `cannot confirm that ${name} has the current credentials: ${result.problem}. ` +

@@ -1,25 +1,26 @@
-// Delays an update of the servers' StatefulSet or Secret until it is safe. On its own, Kubernetes would replace a server
-// while another one is down, or while nodes have different gossip keys. Kubernetes makes those changes, and not a step,
-// so each `prepare…` function takes the lock for it.
+// What must happen before the provider updates the servers' StatefulSet or Secret. That is not a step, so each
+// `prepare…` function takes the lock for it. pod-rollout.ts replaces the pods afterwards.
 
 import { podCertificateDates } from "../../consul/commands";
 import { podLayout } from "../../pod/pod";
 import { serverSnapshotDirs } from "../../snapshots/snapshots";
 import { getRolloutTarget, RolloutTarget, validateTargetChange } from "../../consul/versions/upgrade";
-import { formatDocsPath } from "../../util/hints";
 import type { HealthyCheck } from "../../transport/quorum-gate";
 import { CertificateMonitor, CertificateMonitorArgs } from "../certificate-monitor";
 import { createUpdateGate } from "../gate";
 import { checkLogStore } from "../guards/log-store";
-import { listUsableHosts, skipsAllServers } from "../hosts";
-import { planRotationStep, RotationStep } from "../rotation";
+import { skipsAllServers } from "../hosts";
+import { prepareRotation } from "../rotation";
 import { runStep } from "../run";
+import { hasNoContainer } from "../server-pods/pod-state";
+import { readServerPods, StatefulSetRef } from "../server-pods/stateful-set";
 import { beginUpdate } from "../servers";
 import { steps } from "../steps";
 import type { RemoteUpdate, ServersUpdate } from "../update";
+import { withPodGate } from "./pod-rollout";
 
 /** The version and generations that the StatefulSet has now. */
-type Deployed = Partial<RolloutTarget>;
+export type Deployed = Partial<RolloutTarget>;
 
 const updateBlocked = "cannot update the servers";
 
@@ -34,35 +35,57 @@ export function checkTargetChange({ settings }: RemoteUpdate, deployed: Deployed
   if (error !== undefined && settings.gate.skip.length === 0) throw new Error(`${updateBlocked}: ${error}`);
 }
 
+export interface StatefulSetChange {
+  /** Undefined under mocks. */
+  readonly ref: StatefulSetRef | undefined;
+  readonly changesTemplate: boolean;
+  readonly changesCount: boolean;
+}
+
 /**
- * Waits until the servers can be replaced one at a time. Also gives autopilot the desired number of servers, so that
- * a server removed by a scale-down leaves the cluster permanently when it stops (lib/pod/before-stop.sh).
+ * Once the StatefulSet has changed, any pod that Kubernetes recreates has the new template. The rollout comes later.
  * @throws an error with the cause and the fix. No pod has been changed in that case.
  */
 export async function prepareStatefulSetUpdate(
   update: RemoteUpdate,
   deployed: Deployed,
-  changesPods = true,
+  { ref, changesTemplate, changesCount }: StatefulSetChange,
 ): Promise<void> {
   await update.lock?.take();
   await beginUpdate(update, deployed);
-  if (!changesPods) return;
+  if (!changesTemplate && !changesCount) return;
 
   await update.certificates.waitUntilValid();
-  await rejectExpiredCertificates(update);
   await checkLogStore(update, podLayout.dataDir);
+  await prepareRotation(update, deployed);
 
-  const rotationStep = planRotationStep(update, deployed);
-  await passGate(update, rotationStep, { beforeRestart: true });
+  const pods = ref === undefined ? [] : await readServerPods(ref);
+  const down = pods.find(hasNoContainer)?.name;
+  const upgrade = { deployedVersion: deployed["consul-version"], directory: serverSnapshotDirs.kubernetes, down };
+  await runStep(update, steps.takeUpgradeSnapshot, upgrade);
 
-  const upgrade = { deployedVersion: deployed["consul-version"], directory: serverSnapshotDirs.kubernetes };
-  const tookSnapshot = await runStep(update, steps.takeUpgradeSnapshot, upgrade);
-  if (tookSnapshot) await passGate(update, rotationStep, { beforeRestart: true });
+  if (changesCount) await prepareScaling(withPodGate(update, pods));
+}
+
+/**
+ * Kubernetes itself stops the surplus servers of a scale-down. They leave the cluster permanently if autopilot has the
+ * desired number by then (lib/pod/before-stop.sh).
+ */
+async function prepareScaling(update: RemoteUpdate): Promise<void> {
+  const { gate, lock } = update;
+  if (skipsAllServers(update)) return;
+
+  const setMinQuorum: HealthyCheck = async (_cluster, hosts) => {
+    await runStep(update, steps.setMinQuorum, gate.filterActiveHosts(hosts));
+    return { reasons: [] };
+  };
+  await gate.waitUntilHealthy(updateBlocked, undefined, setMinQuorum, { beforeRestart: true });
+  await lock?.confirm();
 }
 
 /**
  * Once the Secret has changed, a server that restarts has the new credentials, so this cannot leave its checks to the
- * StatefulSet, which comes later. Only a rotation step needs healthy servers: new certificates may be what repairs them.
+ * StatefulSet, which comes later. It needs no healthy servers: new certificates may be what repairs them.
  * @param readDeployed resolves to undefined if there is no StatefulSet
  */
 export async function prepareSecretUpdate(
@@ -76,50 +99,5 @@ export async function prepareSecretUpdate(
   checkTargetChange(update, deployed);
   await beginUpdate(update, deployed);
   await update.certificates.waitUntilValid();
-
-  const rotationStep = planRotationStep(update, deployed);
-  if (rotationStep) await passGate(update, rotationStep, { beforeRestart: false });
-}
-
-async function passGate(
-  update: RemoteUpdate,
-  rotationStep: RotationStep | undefined,
-  query: { beforeRestart: boolean },
-): Promise<void> {
-  const { gate, lock, log } = update;
-  if (skipsAllServers(update)) return bypassGate(update, rotationStep);
-
-  const whenHealthy: HealthyCheck = async (_cluster, hosts) => {
-    const activeHosts = gate.filterActiveHosts(hosts);
-    const reasons = (await rotationStep?.(activeHosts)) ?? [];
-    if (reasons.length === 0) await runStep(update, steps.setMinQuorum, activeHosts);
-    return { reasons };
-  };
-  await gate.waitUntilHealthy(updateBlocked, undefined, whenHealthy, query);
-  await lock?.confirm();
-  log.progress("servers: all are healthy voters");
-}
-
-/** Prepares the rollout on a best-effort basis. */
-async function bypassGate(update: RemoteUpdate, rotationStep: RotationStep | undefined): Promise<void> {
-  update.log.warn("updating the servers without quorum checks, because consul:gate.skip lists all of them");
-
-  const hosts = await listUsableHosts(update);
-  try {
-    await runStep(update, steps.setMinQuorum, hosts);
-    await rotationStep?.(hosts);
-  } catch (error) {
-    update.log.warn(`could not update autopilot's server count and the gossip keyring: ${(error as Error).message}`);
-  }
-}
-
-async function rejectExpiredCertificates({ certificates }: RemoteUpdate): Promise<void> {
-  const expiredServers = await certificates.findExpiredServers();
-  if (expiredServers.length === 0) return;
-
-  throw new Error(
-    `${updateBlocked}: the certificates of ${expiredServers.join(", ")} have expired, so new pods could not ` +
-      "connect to them. Add all servers to consul:gate.skip and follow " +
-      formatDocsPath("runbooks/certificate-expired.md#renew-expired-certificates-in-kubernetes"),
-  );
+  await prepareRotation(update, deployed);
 }

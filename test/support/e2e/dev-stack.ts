@@ -10,12 +10,13 @@ import { testedVersion } from "../runner/consul-binary";
 import { eventually } from "../harness/health";
 import { Cluster, startCluster } from "./cluster";
 import { imageRegistry } from "./images";
-import { isPodReady } from "./kubectl";
+import { isPodReady, Kubectl } from "./kubectl";
 import { KubeNode } from "./node";
 import { requireCluster } from "./prerequisites";
-import { createStacks, StackConfig, Stacks } from "./stacks";
+import { createStacks, StackConfig, Stacks, StacksOptions } from "./stacks";
 import { consulNamespace } from "./testbed";
 import { apps, createAppNamespace } from "./workload";
+import { expectNoLostWrites } from "./write-load";
 
 export const serverPods = ["consul-server-0", "consul-server-1", "consul-server-2"] as const;
 
@@ -41,7 +42,7 @@ function buildDevConfig(): StackConfig {
 }
 
 /** Replaces ACK's disks by a local volume on each node, under the same StorageClass name. */
-async function createVolumes({ kubectl, nodes }: Cluster): Promise<void> {
+export async function createVolumes(kubectl: Kubectl, nodes: readonly KubeNode[]): Promise<void> {
   await kubectl.apply({
     apiVersion: "storage.k8s.io/v1",
     kind: "StorageClass",
@@ -71,13 +72,13 @@ export class DevStack {
   ) {}
 
   /** Starts a cluster and creates the stack `dev`, without deploying it. */
-  static async create(): Promise<DevStack> {
+  static async create(options: StacksOptions = {}): Promise<DevStack> {
     const cluster = await startCluster();
     try {
-      await createVolumes(cluster);
+      await createVolumes(cluster.kubectl, cluster.nodes);
       await createAppNamespace(cluster.kubectl);
 
-      const stacks = await createStacks(cluster, []);
+      const stacks = await createStacks(cluster, [], options);
       await stacks.create("dev", buildDevConfig());
       return new DevStack(cluster, stacks);
     } catch (error) {
@@ -119,6 +120,21 @@ export class DevStack {
     return pods.flat().map(({ status }) => status?.containerStatuses?.[0]?.containerID);
   }
 
+  /** Runs `work`, and returns the names of the server pods that it has created or replaced. */
+  async listReplacedServers(work: () => Promise<unknown>): Promise<(string | undefined)[]> {
+    const before = (await this.listPods("server")).map(({ metadata }) => metadata?.uid);
+    await work();
+
+    const replaced = (await this.listPods("server")).filter(({ metadata }) => !before.includes(metadata?.uid));
+    return replaced.map(({ metadata }) => metadata?.name);
+  }
+
+  /** Asserts that no write that is acknowledged during `work` is lost. @returns the longest pause, in seconds */
+  underWriteLoad(work: () => Promise<unknown>): Promise<number> {
+    const listKeys = async () => (await this.consul("kv", "get", "-keys", "-separator=", "load/")).split("\n");
+    return expectNoLostWrites(this.cluster, listKeys, work);
+  }
+
   async waitUntilReady(component: Component): Promise<void> {
     const countReady = async () => (await this.listPods(component)).filter(isPodReady).length;
     await eventually(`not every ${component} is ready`, async () => equal(await countReady(), 3), 600);
@@ -155,12 +171,12 @@ export class DevStack {
 }
 
 /** Defines the hooks that create the stack for a suite, describe its cluster after a failure, and remove it. */
-export function useDevStack(onCreate: (dev: DevStack) => unknown): void {
+export function useDevStack(onCreate: (dev: DevStack) => unknown, options?: StacksOptions): void {
   let dev: DevStack | undefined;
 
   before(async function () {
     await requireCluster(this);
-    dev = await DevStack.create();
+    dev = await DevStack.create(options);
     await onCreate(dev);
   });
 

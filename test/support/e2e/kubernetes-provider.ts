@@ -26,7 +26,8 @@ const isPatch = (urn: string): boolean => urn.split("::")[2]?.endsWith("Patch") 
 async function apply(kubectl: Kubectl, urn: string, news: unknown): Promise<State> {
   const inputs = unwrapSecrets(news) as KubeObject;
   const manager = `--field-manager=${isPatch(urn) ? "pulumi-patch" : "pulumi"}`;
-  const args = ["apply", "--server-side", manager, "--filename=-"];
+  const forces = inputs.metadata.annotations?.["pulumi.com/patchForce"] === "true";
+  const args = ["apply", "--server-side", manager, `--force-conflicts=${forces}`, "--filename=-"];
 
   const live = await kubectl.json<KubeObject>(args, JSON.stringify(inputs));
   if (inputs.metadata.annotations?.["pulumi.com/skipAwait"] !== "true") await waitUntilReady(kubectl, live);

@@ -3,6 +3,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "fs"
 import { tmpdir } from "os";
 import { dirname, join } from "path";
 import { parse, stringify } from "yaml";
+import { listStackNames } from "../../../cli/project/stack-file";
 import { FakeAlicloud, startFakeAlicloud } from "../alicloud/server";
 import { enableCli, RunningCommand, ShellResult, startCommand } from "../docs/shell";
 import { findProviderRelease, findRealProvider, installKubectlProvider } from "../engine/kubernetes-plugins";
@@ -38,6 +39,8 @@ export interface Stacks {
   start(command: string): RunningCommand;
   /** Runs a subcommand of the CLI, such as `status prod --json`. */
   cli(args: string): Promise<ShellResult>;
+  /** Replaces the program with a checkout of another release. */
+  loadProgram(source: string): void;
   remove(): void;
 }
 
@@ -98,6 +101,14 @@ export async function createStacks(
     pulumi: (args) => project.expectSuccess(`pulumi --non-interactive ${args}`),
     start: (command) => startCommand(project, command),
     cli: (args) => startCommand(project, `exec ${cli} ${args}`).result,
+    loadProgram(source) {
+      const stackFiles = listStackNames(project.workDir).map(
+        (stack) => [stack, readFileSync(getStackFile(stack))] as const,
+      );
+      project.loadProgram(source);
+      enableCli(project.workDir);
+      for (const [stack, content] of stackFiles) writeFileSync(getStackFile(stack), content);
+    },
     remove() {
       project.remove();
       rmSync(directory, { recursive: true, force: true });

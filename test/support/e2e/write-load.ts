@@ -16,7 +16,7 @@ count=0
 while sleep 1; do
   key=load/$HOSTNAME/$((count += 1))
   stored=$(curl -s --max-time 10 -X PUT -H "X-Consul-Token: $TOKEN" "http://$HOST_IP:8500/v1/kv/$key")
-  [ "$stored" != true ] || echo "$key" >>/writer/acknowledged
+  [ "$stored" != true ] || echo "$key $(date +%s.%N)" >>/writer/acknowledged
 done`;
 
 /** It runs on the first node. */
@@ -45,8 +45,9 @@ export async function deployWriter({ kubectl, nodes }: Cluster): Promise<void> {
   await kubectl.waitForRollout(appNamespace, "deployment/writer");
 }
 
-export function listAcknowledged({ nodes }: Cluster): string[] {
-  return readFileSync(join(nodes[0].varLib, "writer/acknowledged"), "utf8").split("\n").slice(0, -1);
+export function listAcknowledged({ nodes }: Cluster): { key: string; seconds: number }[] {
+  const lines = readFileSync(join(nodes[0].varLib, "writer/acknowledged"), "utf8").split("\n").slice(0, -1);
+  return lines.map((line) => line.split(" ")).map(([key = "", time]) => ({ key, seconds: Number(time) }));
 }
 
 /** @returns the number of acknowledged writes, once there is a new one */
@@ -61,12 +62,13 @@ export async function waitForWrite(cluster: Cluster): Promise<number> {
 /**
  * Checks that the writer works before and after `work`, and that every write acknowledged in between is stored.
  * @param listKeys returns the keys under `load/`
+ * @returns the longest time between two of them, in seconds. That includes the writer's own pause of 1 s.
  */
 export async function expectNoLostWrites(
   cluster: Cluster,
   listKeys: () => Promise<string[]>,
   work: () => Promise<unknown>,
-): Promise<void> {
+): Promise<number> {
   const start = await waitForWrite(cluster);
   await work();
   await waitForWrite(cluster);
@@ -74,7 +76,8 @@ export async function expectNoLostWrites(
   const acknowledged = listAcknowledged(cluster).slice(start - 1);
   const stored = new Set(await listKeys());
   deepEqual(
-    acknowledged.filter((key) => !stored.has(key)),
+    acknowledged.filter(({ key }) => !stored.has(key)),
     [],
   );
+  return Math.max(...acknowledged.map(({ seconds }, index) => seconds - (acknowledged[index - 1]?.seconds ?? seconds)));
 }

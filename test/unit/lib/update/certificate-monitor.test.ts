@@ -85,8 +85,9 @@ describe("a valid server certificate", () => {
     const args = { transport, settings: { gate: { skip: [] } }, getCertificatesValidFrom, log: {} as UpdateLog };
     const monitor = new CertificateMonitor(args, command);
 
-    equal((await monitor.getStatuses()).length, 1, output);
-    return { isDue: (await monitor.findDue()).length > 0, isExpired: (await monitor.findExpiredServers()).length > 0 };
+    const statuses = await monitor.getStatuses();
+    equal(statuses.length, 1, output);
+    return { isDue: (await monitor.findDue()).length > 0, isExpired: statuses.some((status) => status.hasExpiredCa) };
   }
 
   for (const [place, command] of Object.entries({

@@ -1,0 +1,91 @@
+import { explainNotRunning, isPodReady, listContainerStatuses, Pod } from "../../kubernetes/pod";
+
+/** `failing`: a container has exited, or cannot be created. `running`: it runs, and is not ready. */
+type PodState = "missing" | "terminating" | "unscheduled" | "creating" | "failing" | "running" | "ready";
+
+/** A server's pod at one moment. */
+export interface ServerPod {
+  readonly name: string;
+  readonly state: PodState;
+  /** Worded to follow the server's name, with Kubernetes' reason or Consul's error. */
+  readonly detail: string;
+  /** Whether it has an earlier template than the StatefulSet. */
+  readonly isOutdated: boolean;
+  /** Whether it may still become ready without help, as a new pod does in its first minutes. */
+  readonly isStarting: boolean;
+  /** Whether the kubelet has tried often enough to start it. */
+  readonly cannotStart: boolean;
+  /** Undefined if it is missing. */
+  readonly object?: Pod;
+}
+
+/** A server with a new address takes 40 to 70 s to rejoin. */
+const maxStartSeconds = 120;
+
+/** The kubelet has then pulled an image or started a container about three times. */
+const maxFailingSeconds = 45;
+const maxRestarts = 3;
+
+/**
+ * @param revision of the StatefulSet's template
+ * @param now the API server's clock
+ */
+export function summarizeServerPod(name: string, pod: Pod | undefined, revision: string, now: number): ServerPod {
+  if (pod === undefined) {
+    const detail = "has no pod: see the events of its StatefulSet";
+    return { name, state: "missing", detail, isOutdated: false, isStarting: true, cannotStart: false };
+  }
+
+  const { metadata } = pod;
+  const state = getState(pod);
+  const containers = listContainerStatuses(pod);
+  const restarts = Math.max(0, ...containers.map(({ restartCount = 0 }) => restartCount));
+
+  // The deletion timestamp is the end of the grace period.
+  const runningSince = containers.at(-1)?.state?.running?.startedAt;
+  const seconds = (now - Date.parse(metadata.deletionTimestamp ?? runningSince ?? metadata.creationTimestamp)) / 1000;
+  const isNew = (state === "creating" || state === "running") && restarts === 0 && seconds < maxStartSeconds;
+  const hasRun = restarts > 0 || containers.at(-1)?.state?.terminated !== undefined;
+
+  return {
+    name,
+    state,
+    detail: describeState(state, pod),
+    isOutdated: metadata.labels?.["controller-revision-hash"] !== revision,
+    isStarting: isNew || (state === "terminating" && seconds < 0),
+    cannotStart: state === "failing" && (hasRun ? restarts >= maxRestarts : seconds >= maxFailingSeconds),
+    object: pod,
+  };
+}
+
+function getState(pod: Pod): PodState {
+  if (pod.metadata.deletionTimestamp !== undefined) return "terminating";
+  if (isPodReady(pod)) return "ready";
+  if (pod.status.containerStatuses?.[0]?.state?.running !== undefined) return "running";
+  if (explainNotRunning(pod) === undefined) return "creating";
+  return pod.spec.nodeName === undefined ? "unscheduled" : "failing";
+}
+
+function describeState(state: PodState, pod: Pod): string {
+  if (state === "failing") return `cannot start (${explainNotRunning(pod) ?? ""})`;
+  if (state === "unscheduled") return `cannot be scheduled (${explainNotRunning(pod) ?? ""})`;
+  if (state === "creating") return "is waiting for its volume or its image";
+  return state === "running" ? "is not a Raft peer with a leader yet" : `is ${state}`;
+}
+
+/** What its kubelet last reported. A node that is cut off reports nothing new. */
+export function hasNoContainer({ state }: ServerPod): boolean {
+  return state === "unscheduled" || state === "creating" || state === "failing";
+}
+
+export function isReady({ state }: ServerPod): boolean {
+  return state === "ready";
+}
+
+export function hasReadyMajority(pods: readonly ServerPod[]): boolean {
+  return pods.filter(isReady).length * 2 > pods.length;
+}
+
+export function getSecretName({ volumes = [] }: Pod["spec"]): string | undefined {
+  return volumes.find(({ name }) => name === "secrets")?.secret?.secretName;
+}

@@ -1,0 +1,65 @@
+// Reads the servers' StatefulSet, with its pods and Secrets.
+
+import { formatLabelSelector, KubernetesApi } from "../../kubernetes/api";
+import { buildLabels } from "../../kubernetes/labels";
+import type { ObjectMeta, Pod } from "../../kubernetes/pod";
+import { listServerPods, serverStatefulSetName } from "../../pod/pod";
+import { Pending, poll } from "../../util/poll";
+import { getSecretName, ServerPod, summarizeServerPod } from "./pod-state";
+
+export interface StatefulSetRef {
+  readonly api: KubernetesApi;
+  readonly namespace: string;
+}
+
+interface StatefulSet {
+  readonly metadata: ObjectMeta & { readonly generation: number };
+  readonly spec: { readonly replicas: number; readonly template: Pick<Pod, "spec"> };
+  readonly status: { readonly observedGeneration?: number; readonly updateRevision?: string };
+}
+
+/** The base64-encoded values of a Secret. */
+export type SecretData = Readonly<Record<string, string>>;
+
+export async function readStatefulSet({ api, namespace }: StatefulSetRef): Promise<StatefulSet> {
+  const { body } = await api("GET", `/apis/apps/v1/namespaces/${namespace}/statefulsets/${serverStatefulSetName}`);
+  return JSON.parse(body) as StatefulSet;
+}
+
+/** Lists a pod for each replica, and none of those that a scale-down is deleting. */
+export async function readServerPods(ref: StatefulSetRef): Promise<ServerPod[]> {
+  const { spec, status } = await waitUntilObserved(ref);
+
+  const query = new URLSearchParams({ labelSelector: formatLabelSelector(buildLabels("server")) });
+  const { body, time } = await ref.api("GET", `/api/v1/namespaces/${ref.namespace}/pods?${query.toString()}`);
+  const { items } = JSON.parse(body) as { items: Pod[] };
+
+  return listServerPods(spec.replicas, "").map(({ name }) => {
+    const pod = items.find(({ metadata }) => metadata.name === name);
+    return summarizeServerPod(name, pod, status.updateRevision ?? "", time);
+  });
+}
+
+/** Until the controller has seen a change, its status names the previous revision. */
+function waitUntilObserved(ref: StatefulSetRef): Promise<StatefulSet> {
+  const check = async (): Promise<StatefulSet | Pending> => {
+    const statefulSet = await readStatefulSet(ref);
+    const isObserved = statefulSet.status.observedGeneration === statefulSet.metadata.generation;
+    return isObserved ? statefulSet : new Pending(`Kubernetes has not processed StatefulSet ${serverStatefulSetName}`);
+  };
+  const onTimeout = ({ reason }: Pending): never => {
+    throw new Error(reason);
+  };
+  return poll(check, { timeoutMs: 30_000, intervalMs: 250, onTimeout });
+}
+
+/** The Secret that new pods mount. */
+export async function readCurrentSecret(ref: StatefulSetRef): Promise<{ name: string; data: SecretData }> {
+  const name = getSecretName((await readStatefulSet(ref)).spec.template.spec) ?? "";
+  const { body } = await ref.api("GET", getSecretPath(ref, name));
+  return { name, data: (JSON.parse(body) as { data: SecretData }).data };
+}
+
+export function getSecretPath({ namespace }: StatefulSetRef, name: string): string {
+  return `/api/v1/namespaces/${namespace}/secrets/${name}`;
+}

@@ -1,0 +1,48 @@
+import { isNewer } from "../../consul/versions/releases";
+import type { RolloutTarget } from "../../consul/versions/upgrade";
+import { listContainerStatuses } from "../../kubernetes/pod";
+import { hasNoContainer, ServerPod } from "./pod-state";
+import { readServerPods, readStatefulSet, StatefulSetRef } from "./stateful-set";
+
+/** The controller creates the first pods at once. */
+const maxCreationDelayMs = 60_000;
+
+export function isDowngrade({ "consul-version": deployed }: Partial<RolloutTarget>, desiredVersion: string): boolean {
+  return deployed !== undefined && isNewer(deployed, desiredVersion);
+}
+
+/**
+ * The StatefulSet has a new version before any pod has. If none could start with it, an earlier one is no downgrade.
+ * @returns the target, with the version that the pods have run
+ */
+export async function discountUnusedVersion(
+  ref: StatefulSetRef,
+  deployed: Partial<RolloutTarget>,
+  desiredVersion: string,
+): Promise<Partial<RolloutTarget>> {
+  if (!isDowngrade(deployed, desiredVersion)) return deployed;
+
+  const [{ metadata }, pods] = await Promise.all([readStatefulSet(ref), readServerPods(ref)]);
+  const isUnused = pods.every((pod) => hasNeverRun(pod, Date.parse(metadata.creationTimestamp)));
+  const version = isUnused ? desiredVersion : findPreviousVersion(pods);
+  return version === undefined ? deployed : { ...deployed, "consul-version": version };
+}
+
+/** Only the first pod of a server can tell. */
+function hasNeverRun(pod: ServerPod, statefulSetCreatedAt: number): boolean {
+  const { object } = pod;
+  if (object === undefined || !hasNoContainer(pod)) return false;
+
+  const hasExited = listContainerStatuses(object).some(({ state, restartCount }) => state?.terminated ?? restartCount);
+  return !hasExited && Date.parse(object.metadata.creationTimestamp) - statefulSetCreatedAt < maxCreationDelayMs;
+}
+
+/** The version in the image tag of the other pods, if the rollout has failed at its first one. */
+function findPreviousVersion(pods: readonly ServerPod[]): string | undefined {
+  const updated = pods.filter(({ isOutdated }) => !isOutdated);
+  if (updated.length > 1 || !updated.every(hasNoContainer)) return undefined;
+
+  const images = pods.filter(({ isOutdated }) => isOutdated).map(({ object }) => object?.spec.containers[0]?.image);
+  const versions = new Set(images.map((image = "") => /:(\d+\.\d+\.\d+)(@|$)/.exec(image)?.[1]));
+  return versions.size === 1 ? [...versions][0] : undefined;
+}

@@ -1,0 +1,160 @@
+// The servers' StatefulSet in an API server, and the Consul in its pods. A deleted pod is recreated at once.
+
+import { createHealthySamples, isQuorumProbe, summarizeCommand } from "../../../cli/offline/fake-cloud";
+import { Command, podCertificateDates } from "../../../lib/consul/commands";
+import type { KubernetesApi } from "../../../lib/kubernetes/api";
+import type { Pod } from "../../../lib/kubernetes/pod";
+import { listServerPods } from "../../../lib/pod/pod";
+import type { CommandResult, Host, Transport } from "../../../lib/transport/transport";
+import type { StatefulSetRef } from "../../../lib/update/server-pods/stateful-set";
+import { formatCertificateDates } from "../fixtures/quorum-samples";
+
+/** `unready` runs for an hour without joining. `cut off` has a status from before a crash, and is a healthy voter. */
+export type FakePodState = "ready" | "unready" | "crashing" | "no image" | "unschedulable" | "cut off";
+
+interface FakePod {
+  state: FakePodState;
+  revision: string;
+  image: string;
+  uid: number;
+}
+
+const longAgo = new Date(0).toISOString();
+const crash = { exitCode: 1, reason: "Error", message: "==> Starting Consul agent...\n==> Failed to set up logging\n" };
+const crashStatus = {
+  containerStatuses: [
+    { restartCount: 3, state: { waiting: { reason: "CrashLoopBackOff" } }, lastState: { terminated: crash } },
+  ],
+};
+const running = { containerStatuses: [{ state: { running: { startedAt: longAgo } } }] };
+
+const statuses: Readonly<Record<FakePodState, Pod["status"]>> = {
+  ready: { ...running, conditions: [{ type: "Ready", status: "True" }] },
+  unready: running,
+  crashing: crashStatus,
+  "cut off": crashStatus,
+  "no image": { containerStatuses: [{ image: "wrong/consul", state: { waiting: { reason: "ImagePullBackOff" } } }] },
+  unschedulable: { conditions: [{ type: "PodScheduled", status: "False", message: "0/3 nodes are available" }] },
+};
+
+export function listPodNames(count: number): string[] {
+  return listServerPods(count, "").map(({ name }) => name);
+}
+
+export class FakeServerPods {
+  readonly pods: Map<string, FakePod>;
+  /** The StatefulSet's template. */
+  template = { revision: "a", image: "hashicorp/consul:1.22.3" };
+  /** The state of a pod that replaces a deleted one. */
+  recreate: (name: string) => FakePodState = () => "ready";
+  leader = "consul-server-1";
+  /** Why every command fails, by pod. */
+  problems: Readonly<Record<string, string>> = {};
+  /** What a script prints, by the start of its path. */
+  outputs: Record<string, string> = { "pod/server-reload.sh": "current\n" };
+  /** Seconds by which the nodes' clocks are behind. */
+  clockLag = 0;
+  /** Seconds until the servers' certificates expire. */
+  certificateTtl = 9_000_000;
+
+  /** Every command except quorum probes and queries for certificate dates. */
+  readonly commands: Command[] = [];
+  /** Summaries of those commands, without patterns and digests, and of the writes to the API server. */
+  readonly log: string[] = [];
+
+  constructor(readonly count = 3) {
+    this.pods = new Map(listPodNames(count).map((name) => [name, { state: "ready", ...this.template, uid: 0 }]));
+  }
+
+  /** The ordinals of the deleted pods, in order. */
+  get deleted(): number[] {
+    return this.log.filter((line) => line.startsWith("delete ")).map((line) => Number(line.at(-1)));
+  }
+
+  set(ordinal: number, pod: Partial<FakePod>): void {
+    Object.assign(this.pods.get(`consul-server-${ordinal}`) ?? {}, pod);
+  }
+
+  get ref(): StatefulSetRef {
+    const api: KubernetesApi = (method, path) =>
+      Promise.resolve({ body: JSON.stringify(this.handle(method, path)), time: Date.now() });
+    return { api, namespace: "consul" };
+  }
+
+  /** @param count the desired number of servers */
+  createTransport(count = this.count): Transport {
+    return {
+      names: listPodNames(count),
+      list: () => Promise.resolve([...this.pods].map(([name, { state }]) => this.describeHost(name, state))),
+      run: (pods, command) => Promise.resolve(new Map(pods.map((pod) => [pod.id, this.respond(pod, command)]))),
+    };
+  }
+
+  private describeHost(name: string, state: FakePodState): Host {
+    return { id: name, name, status: state === "ready" || state === "unready" ? "Running" : "Pending" };
+  }
+
+  private handle(method: string, path: string): object {
+    const [, kind, name = ""] = /(statefulsets|secrets|pods)\/?([\w-]*)/.exec(path) ?? [];
+
+    if (method === "DELETE") {
+      const uid = (this.pods.get(name)?.uid ?? 0) + 1;
+      this.pods.set(name, { state: this.recreate(name), ...this.template, uid });
+      this.log.push(`delete ${name}`);
+    }
+    if (method === "PATCH" && kind === "secrets") this.log.push(`patch ${name}`);
+
+    if (kind === "secrets") return { data: { revision: btoa("current\n") } };
+    if (kind === "pods") return { items: [...this.pods].map(([podName, pod]) => buildPod(podName, pod)) };
+    return {
+      metadata: { generation: 1, creationTimestamp: longAgo },
+      spec: { replicas: this.count, template: { spec: buildSpec(this.template) } },
+      status: { observedGeneration: 1, updateRevision: this.template.revision },
+    };
+  }
+
+  private respond({ name }: Host, command: Command): CommandResult {
+    const problem = this.problems[name];
+    if (problem !== undefined) return { problem };
+
+    if (command === podCertificateDates) {
+      const now = Math.floor(Date.now() / 1000) - this.clockLag;
+      return { output: formatCertificateDates(now - 86_400, now + this.certificateTtl, now) };
+    }
+    if (isQuorumProbe(command)) return { output: this.formatSamples(name) };
+
+    const summary = summarizeCommand(command);
+    this.commands.push(command);
+    this.log.push(summary.replace(/ \S*[^\w/.;\s-]\S*| \w{30,}/g, ""));
+    return { output: Object.entries(this.outputs).find(([script]) => summary.startsWith(script))?.[1] ?? "" };
+  }
+
+  private formatSamples(server: string): string {
+    const names = [...this.pods.keys()];
+    const isHealthy = (name: string) => ["ready", "cut off"].includes(this.pods.get(name)?.state ?? "");
+    const hasLeader = isHealthy(server) && names.filter(isHealthy).length * 2 > names.length;
+
+    // This version cannot transfer leadership.
+    const samples = createHealthySamples({ names, version: "1.14.11", leader: this.leader }, server).map((sample) => {
+      const Servers = sample.health?.Servers.map((peer) => ({ ...peer, Healthy: isHealthy(peer.Name) }));
+      return hasLeader ? { ...sample, health: { Servers } } : { ...sample, leader: "", health: null, raft: null };
+    });
+    return samples.map((sample) => `${JSON.stringify(sample)}\n`).join("");
+  }
+}
+
+function buildSpec({ revision, image }: Pick<FakePod, "revision" | "image">): Pod["spec"] {
+  return {
+    containers: [{ name: "consul", image }],
+    volumes: [{ name: "secrets", secret: { secretName: `secret-${revision}` } }],
+  };
+}
+
+function buildPod(name: string, pod: FakePod): Pod {
+  const labels = { "controller-revision-hash": pod.revision };
+  return {
+    metadata: { name, namespace: "consul", uid: `${pod.uid}`, resourceVersion: "", creationTimestamp: longAgo, labels },
+    spec: { ...buildSpec(pod), nodeName: pod.state === "unschedulable" ? undefined : "node" },
+    status: statuses[pod.state],
+  };
+}

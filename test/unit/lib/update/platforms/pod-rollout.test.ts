@@ -1,0 +1,169 @@
+// test/e2e/pod-rollout.test.ts covers the same with real kubelets.
+
+import { deepEqual, match, rejects } from "assert/strict";
+import { rollOutServerPods } from "../../../../../lib/update/platforms/pod-rollout";
+import { createPodUpdate } from "../../../../../lib/update/platforms/pods";
+import { FakeServerPods, listPodNames } from "../../../../support/fakes/server-pods";
+
+describe("rollOutServerPods", () => {
+  let pods: FakeServerPods;
+  let warnings: string[];
+
+  beforeEach(() => {
+    pods = new FakeServerPods();
+    warnings = [];
+  });
+
+  function rollOut(skip: readonly string[] = []): Promise<void> {
+    const update = createPodUpdate({
+      transport: pods.createTransport(),
+      pollIntervalMs: 1,
+      settings: {
+        version: "1.22.3",
+        gossip: { generation: 1, alsoAccepted: [] },
+        certificates: { caGeneration: 1, caAlsoTrusted: [] },
+        tokens: { agentGeneration: 1, managementGeneration: 1 },
+        gate: { waitMinutes: 0, skip },
+      },
+      log: { progress: () => undefined, info: () => undefined, warn: (line) => void warnings.push(line) },
+      getCredentials: () => Promise.reject(new Error("a rollout needs no credentials")),
+      getCertificatesValidFrom: () => Promise.resolve(new Date(0).toISOString()),
+    });
+    return rollOutServerPods(update, pods.ref);
+  }
+
+  describe("with a new template", () => {
+    beforeEach(() => (pods.template.revision = "b"));
+
+    it("replaces every pod, and the leader's last", async () => {
+      await rollOut();
+
+      deepEqual(pods.deleted, [2, 0, 1]);
+    });
+
+    it("resumes with the pods that are left", async () => {
+      pods.set(2, { revision: "b" });
+
+      await rollOut();
+
+      deepEqual(pods.deleted, [0, 1]);
+    });
+
+    it("stops at a pod that crashes, and a revert replaces only that one", async () => {
+      pods.recreate = () => "crashing";
+      await rejects(
+        rollOut(),
+        /ready:\n {2}consul-server-2 cannot start \(Failed to set up logging\): correct or revert/,
+      );
+
+      pods.template.revision = "a";
+      pods.recreate = () => "ready";
+      await rollOut();
+
+      deepEqual(pods.deleted, [2, 2]);
+    });
+
+    it("replaces all pods that are down without a leader", async () => {
+      pods.set(0, { state: "no image" });
+      pods.set(1, { state: "crashing" });
+      pods.set(2, { state: "unschedulable" });
+
+      await rollOut();
+
+      deepEqual(pods.deleted, [2, 1, 0]);
+    });
+
+    it("does not take a pod for stopped if it runs, or if its peers see a healthy voter", async () => {
+      for (const state of ["unready", "cut off"] as const) {
+        pods.set(0, { state });
+
+        await rejects(rollOut(), /cannot update consul-server-0/);
+      }
+      deepEqual(pods.deleted, []);
+    });
+
+    it("stops no healthy server of three while one is lost", async () => {
+      pods.set(2, { state: "unschedulable" });
+      pods.recreate = () => "unschedulable";
+
+      await rejects(rollOut(), /consul-server-2 cannot be scheduled \(0\/3 nodes are available\)/);
+      await rejects(rollOut(["consul-server-2"]), /without losing quorum while consul-server-2 is lost/);
+      await rejects(rollOut(listPodNames(3)), /without losing quorum while consul-server-2 is lost/);
+
+      deepEqual(pods.deleted, [2]);
+    });
+
+    it("continues without one lost server of five", async () => {
+      pods = new FakeServerPods(5);
+      pods.template.revision = "b";
+      pods.set(0, { state: "unschedulable" });
+      pods.recreate = (name) => (name === "consul-server-0" ? "unschedulable" : "ready");
+
+      await rollOut(["consul-server-0"]);
+
+      deepEqual(pods.deleted, [0, 4, 3, 2, 1]);
+    });
+
+    it("repairs a server in gate.skip that runs but is unhealthy, and then replaces the others", async () => {
+      pods.set(0, { state: "unready" });
+
+      await rollOut(["consul-server-0"]);
+
+      deepEqual(pods.deleted, [0, 2, 1]);
+    });
+
+    it("replaces pods that run without a leader only if gate.skip lists them", async () => {
+      for (const ordinal of [0, 1, 2]) pods.set(ordinal, { state: "unready" });
+
+      await rejects(rollOut(), /sees no leader/);
+      await rollOut(listPodNames(3));
+
+      deepEqual(pods.deleted, [2, 1, 0]);
+    });
+
+    it("renews expired certificates in the running pods first", async () => {
+      pods.certificateTtl = -1;
+
+      await rollOut();
+
+      deepEqual(
+        pods.log.slice(0, 5).map((line) => line.replace(/ \/.*/, "")),
+        ["patch secret-a", ...Array<string>(3).fill("pod/server-reload.sh"), "delete consul-server-2"],
+      );
+    });
+  });
+
+  describe("with the same template", () => {
+    it("changes nothing", async () => {
+      await rollOut();
+
+      deepEqual({ log: pods.log, warnings }, { log: [], warnings: [] });
+    });
+
+    it("only warns about a broken pod while the others have quorum", async () => {
+      pods.set(2, { state: "crashing" });
+
+      await rollOut();
+
+      deepEqual(pods.log, []);
+      match(warnings.join(), /^consul-server-2 cannot start/);
+    });
+
+    it("retries pods that cannot start once, and names their image", async () => {
+      for (const ordinal of [0, 1, 2]) pods.set(ordinal, { state: "no image" });
+      pods.recreate = () => "no image";
+
+      await rejects(rollOut(), /consul-server-0 cannot start \(cannot pull wrong\/consul: ImagePullBackOff\)/);
+
+      deepEqual(pods.deleted, [0, 1, 2]);
+    });
+
+    it("fails if too few pods can be scheduled to elect a leader", async () => {
+      pods.set(0, { state: "unready" });
+      pods.set(1, { state: "unready" });
+      pods.set(2, { state: "unschedulable" });
+
+      await rejects(rollOut(), /consul-server-2 cannot be scheduled/);
+    });
+  });
+});

@@ -1,0 +1,39 @@
+import { equal } from "assert/strict";
+import { discountUnusedVersion } from "../../../../../lib/update/server-pods/unused-version";
+import { FakeServerPods } from "../../../../support/fakes/server-pods";
+
+describe("discountUnusedVersion, for server pods", () => {
+  const upgraded = { revision: "b", image: "hashicorp/consul:1.22.9" };
+  let pods: FakeServerPods;
+
+  beforeEach(() => {
+    pods = new FakeServerPods();
+    pods.template = upgraded;
+  });
+
+  async function readVersion(): Promise<string | undefined> {
+    return (await discountUnusedVersion(pods.ref, { "consul-version": "1.22.9" }, "1.22.1"))["consul-version"];
+  }
+
+  it("returns the version of the other pods if the first one cannot start", async () => {
+    pods.set(2, { ...upgraded, state: "no image" });
+
+    equal(await readVersion(), "1.22.3");
+  });
+
+  it("keeps a version that a pod runs, or that has reached a second one", async () => {
+    pods.set(2, upgraded);
+    equal(await readVersion(), "1.22.9");
+
+    for (const ordinal of [1, 2]) pods.set(ordinal, { ...upgraded, state: "unschedulable" });
+    equal(await readVersion(), "1.22.9");
+  });
+
+  it("accepts any version if no pod of the first deployment has started", async () => {
+    for (const ordinal of [0, 1, 2]) pods.set(ordinal, { ...upgraded, state: "no image" });
+    equal(await readVersion(), "1.22.1");
+
+    pods.set(0, { state: "crashing" });
+    equal(await readVersion(), "1.22.9");
+  });
+});
