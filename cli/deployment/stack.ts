@@ -79,6 +79,17 @@ class PulumiError extends Error {
   }
 }
 
+/** The stack has resources, but no outputs yet. */
+export class UnfinishedDeploymentError extends Error {
+  constructor(
+    stackRef: string,
+    readonly settings: PlainSettings,
+    readonly cloud: CloudConfig,
+  ) {
+    super(`the first deployment of ${stackRef} has not finished: run \`pulumi up -s ${stackRef}\` to resume`);
+  }
+}
+
 /** Repeated here, because that file loads the Pulumi SDK. The type keeps the two equal. */
 const outputsVersion: typeof contract.outputsVersion = 1;
 
@@ -146,6 +157,9 @@ export async function readDeployedCluster(
 
   const outputs = getStackOutputs(state);
   if (state.length > 1 && outputs.outputsVersion === undefined) {
+    const hasOurResources = state.some(({ type }) => type.startsWith("consul:index:"));
+    if (hasOurResources) throw new UnfinishedDeploymentError(stackRef, readSettings(config), loadCloudConfig(config));
+
     throw new Error(
       `${stackRef} does not contain a Consul cluster: it has no ConsulCluster resource and no "outputsVersion" output`,
     );

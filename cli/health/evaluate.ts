@@ -65,6 +65,7 @@ export function evaluateHealth(
     readonly cache?: AddOnHealth;
     readonly controller?: AddOnHealth;
     readonly injection?: AddOnHealth;
+    readonly rollout?: AddOnHealth;
     readonly removedNodes?: RemovedNodes;
   },
   now: Date,
@@ -87,7 +88,11 @@ export function evaluateHealth(
   const toDo = listPeersToConnect(stack, peers);
   toDo.push(...listRotationToDos([stack, namedStack], results.unsynced), ...omissions, ...runningConfig.omissions);
   toDo.push(...(results.cache?.toDo ?? []), ...(results.controller?.toDo ?? []), ...(results.removedNodes?.toDo ?? []));
-  toDo.push(...(results.injection?.toDo ?? []), ...listMissingPackages(results.servers));
+  toDo.push(
+    ...(results.injection?.toDo ?? []),
+    ...(results.rollout?.toDo ?? []),
+    ...listMissingPackages(results.servers),
+  );
   toDo.push(...listPendingReboots(servers, stack));
   if (migration && !("problem" in agents)) {
     // During a migration, instances can still be deregistered without a token, so none is orphaned.
@@ -111,6 +116,7 @@ export function evaluateHealth(
     ...serverProblems,
     // A problem of the servers already explains why they cannot be compared.
     ...withRunbook(formatDocsPath("runbooks/server-down.md"), serverProblems.length === 0 ? failures : []),
+    ...withRunbook(formatDocsPath("runbooks/rollout-blocked.md"), results.rollout?.problems ?? []),
     ...runningConfig.problems,
     ...findKeyProblems(keys, certificates.warnDays),
     ...withRunbook(formatDocsPath("runbooks/snapshots-failing.md"), snapshotProblems),

@@ -33,10 +33,9 @@ export function createStatusCommand(cloud?: DeploymentOptions["cloud"], now?: ()
 
     async ({ args: [argument], options }) => {
       const stack = await resolveStack(argument, options.stack);
-      const { openDeployment } = await import("../../deployment/deployment");
-      const { reportStatus } = await import("./status");
+      const { openForStatus, reportStatus } = await import("./status");
 
-      return openDeployment(stack, { ...options, cloud })
+      return openForStatus(stack, { ...options, cloud })
         .then((deployment) => reportStatus(deployment, now))
         .catch(throwAsUsageError);
     },
