@@ -65,6 +65,8 @@ const table = {
   "e2e/first-deployment": { tier: "release", needs: ["crane"] },
   "e2e/day-two": { tier: "release" },
   "e2e/server-pods": { tier: "full" },
+  "e2e/pod-change-walk": { tier: "release", needs: ["kubernetes-provider"] },
+  "e2e/pod-rollout": { tier: "release", needs: ["kubernetes-provider"] },
   "e2e/runbooks": { tier: "release" },
   "e2e/upgrade": { tier: "release" },
   "e2e/dev-stack": { tier: "release" },

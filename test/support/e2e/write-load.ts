@@ -16,7 +16,7 @@ count=0
 while sleep 1; do
   key=load/$HOSTNAME/$((count += 1))
   stored=$(curl -s --max-time 10 -X PUT -H "X-Consul-Token: $TOKEN" "http://$HOST_IP:8500/v1/kv/$key")
-  [ "$stored" != true ] || echo "$key $(date +%s.%N)" >>/writer/acknowledged
+  [ "$stored" != true ] || echo "$key $(cut -d " " -f 1 /proc/uptime)" >>/writer/acknowledged
 done`;
 
 /** It runs on the first node. */

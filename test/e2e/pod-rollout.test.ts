@@ -1,0 +1,153 @@
+// Updates of server pods that fail, and their repair. The tests run in order.
+
+import { deepEqual, equal, match, ok } from "assert/strict";
+import { DevStack, serverPods, useDevStack } from "../support/e2e/dev-stack";
+import { imageRegistry } from "../support/e2e/images";
+import { isPodReady } from "../support/e2e/kubectl";
+import { mountSharedDirectoryAsNfs } from "../support/e2e/nfs";
+import type { StackConfig } from "../support/e2e/stacks";
+import { eventually } from "../support/harness/health";
+import { testedVersion } from "../support/runner/consul-binary";
+
+const withoutAgents = { "consul:agents": undefined, "consul:dns": undefined, "consul:apps": undefined };
+
+/** No such image exists. */
+const unknownVersion = testedVersion.replace(/\d+$/, "99");
+
+describe("a rollout of server pods", function () {
+  this.bail(true);
+  let dev: DevStack;
+  useDevStack((created) => (dev = created), { withRealProvider: true });
+
+  const setServers = (settings: object): StackConfig => ({ "consul:servers": { platform: "kubernetes", ...settings } });
+  const listUnready = async () =>
+    (await dev.listPods("server")).filter((pod) => !isPodReady(pod)).map(({ metadata }) => metadata?.name);
+
+  function failUp(changes: StackConfig = {}): Promise<string> {
+    dev.stacks.configure("dev", changes);
+    return dev.stacks.upAndExpectFailure("dev");
+  }
+
+  async function expectStatus(exitCode: number, ...patterns: RegExp[]): Promise<void> {
+    const { status, stdout, stderr } = await dev.stacks.cli("status dev");
+
+    for (const pattern of patterns) match(stdout + stderr, pattern);
+    equal(status, exitCode, stdout + stderr);
+  }
+
+  /** Deploys the revert of a change that has failed, with its preview. */
+  async function expectRevertToRepairOnePod(revert: StackConfig): Promise<void> {
+    const broken = await listUnready();
+    dev.stacks.configure("dev", revert);
+
+    const replaced = await dev.listReplacedServers(() => dev.stacks.pulumi("up -s dev --yes"));
+
+    equal(broken.length, 1);
+    deepEqual({ replaced, unready: await listUnready() }, { replaced: broken, unready: [] });
+  }
+
+  describe("in a first deployment that cannot pull its image", () => {
+    it("fails, and `status` names the image", async () => {
+      const image = new RegExp(`consul-server-0 cannot start \\(cannot pull wrong.invalid/consul:${unknownVersion}`);
+      const wrongImage = { "consul:imageRegistry": "wrong.invalid", "consul:version": unknownVersion };
+
+      match(await failUp({ ...withoutAgents, ...setServers({}), ...wrongImage }), image);
+      await expectStatus(2, /the first deployment of dev has not finished/, image);
+    });
+
+    it("starts every server once the image is corrected", async () => {
+      dev.stacks.configure("dev", { "consul:imageRegistry": imageRegistry, "consul:version": testedVersion });
+      await dev.stacks.pulumi("up -s dev --yes");
+
+      deepEqual(await listUnready(), []);
+      await dev.consul("kv", "put", "rollout/key", "kept");
+      await expectStatus(0);
+    });
+  });
+
+  describe("with a setting that crashes Consul", () => {
+    const consulError = /consul-server-\d .*\/var\/log\/consul.*read-only file system/;
+
+    it("fails at the first pod, with Consul's error", async () => {
+      const startedAt = Date.now();
+      const output = await failUp(setServers({ extraConfig: { log_file: "/var/log/consul.log" } }));
+
+      console.log(`      failed after ${Math.round((Date.now() - startedAt) / 1000)} s`);
+      match(output, consulError);
+      await eventually("Consul is between two crashes", () => expectStatus(1, consulError, /an update is unfinished/));
+    });
+
+    it("repairs that pod after a revert, and restarts no other", () => expectRevertToRepairOnePod(setServers({})));
+  });
+
+  describe("with a version that has no image", () => {
+    it("fails, and can be reverted although that lowers the version", async () => {
+      match(await failUp({ "consul:version": unknownVersion }), /cannot pull/);
+
+      await expectRevertToRepairOnePod({ "consul:version": testedVersion });
+    });
+  });
+
+  describe("while one server is Pending and in gate.skip", () => {
+    const [, , pending] = serverPods;
+    let node: string;
+
+    it("stops no healthy server, and says why", async () => {
+      node = await dev.kubectl("get", "pod", pending, "-o", "jsonpath={.spec.nodeName}");
+      await dev.kubectl("cordon", node);
+      await dev.kubectl("delete", "pod", pending);
+      const containers = await dev.listContainerIds("server");
+
+      const changes = {
+        "consul:gate": { skip: [pending] },
+        ...setServers({ resources: { limits: { memory: "2Gi" } } }),
+      };
+      match(await failUp(changes), /cannot be stopped without losing quorum while consul-server-2 is lost/);
+
+      deepEqual(await dev.listContainerIds("server"), containers);
+    });
+
+    it("resumes when that server is back, also after it is killed", async () => {
+      await dev.kubectl("uncordon", node);
+      await dev.waitUntilReady("server");
+
+      const { child, result } = dev.stacks.start("exec pulumi up -s dev --yes --skip-preview --non-interactive");
+      await eventually("no pod is replaced", async () => ok((await listUnready()).length > 0), 300);
+      process.kill(-(child.pid ?? NaN), "SIGKILL");
+      await result;
+      await expectStatus(1, /an update is unfinished, and has not replaced consul-server-\d/);
+
+      await dev.stacks.pulumi("cancel -s dev --yes");
+      await eventually("the killed update still has the lock", () => dev.up({ "consul:gate": undefined }), 300);
+
+      const limits = (await dev.listPods("server")).map(({ spec }) => spec?.containers[0]?.resources?.limits?.memory);
+      deepEqual({ limits, unready: await listUnready() }, { limits: ["2Gi", "2Gi", "2Gi"], unready: [] });
+      await expectStatus(0);
+    });
+  });
+
+  describe("after `destroy`", () => {
+    it("finds the data on the retained volumes", async () => {
+      await dev.stacks.pulumi("destroy -s dev --yes --skip-preview");
+      await dev.up();
+
+      equal(await dev.consul("kv", "get", "rollout/key"), "kept\n");
+    });
+  });
+
+  describe("on NFS", () => {
+    it("names the fix if Consul does not own the directory, and starts after it", async () => {
+      await dev.stacks.pulumi("destroy -s dev --yes --skip-preview");
+      const directory = await mountSharedDirectoryAsNfs(dev.cluster);
+      // As the kubelet has left it for an earlier release.
+      await dev.cluster.nodes[0].run(`mkdir ${directory}/consul-server-0`);
+
+      match(await failUp(setServers({ storage: { nfs: { server: "nas.invalid" } } })), /run chown -R 100:1000/);
+      await dev.cluster.nodes[0].run(`chown 100:1000 ${directory}`);
+      await dev.up();
+
+      deepEqual(await listUnready(), []);
+      equal(await dev.cluster.nodes[0].run(`ls ${directory}/*/raft/raft.db | wc -l`), "3\n");
+    });
+  });
+});
