@@ -100,7 +100,7 @@ describe("init, with the Pulumi CLI", function () {
 
     const text = await project.expectSuccess("pulumi preview --non-interactive");
 
-    match(text, /orders-consul/);
+    match(text, /consul:index:AccessTokens/);
     match(text, /warning: consul:logLevel is ignored, because it is not under `config:` in Pulumi\.trial\.yaml/);
   });
 

@@ -1,4 +1,4 @@
-import { existsSync, lstatSync, mkdirSync, rmdirSync, rmSync, writeFileSync } from "fs";
+import { existsSync, lstatSync, mkdirSync, readFileSync, rmdirSync, rmSync, writeFileSync } from "fs";
 import { dirname, join } from "path";
 import { UsageError } from "../../framework/command";
 import { showProgress } from "../../framework/output";
@@ -111,6 +111,7 @@ async function createEachStack(args: CreateArgs, undoSteps: Undo[], signal: Abor
     showProgress(`creating the stack ${ref}`);
     await initStack(pulumi, ref, secretsProvider);
     undoSteps.push(() => pulumi(["stack", "rm", ref, "--yes", "--preserve-config"]));
+    moveConfigToEnd(join(projectDir, file));
 
     if (role === "servers") {
       const name = await pulumi(["stack", "--show-name", "--fully-qualify-stack-names", "--stack", ref]);
@@ -135,6 +136,11 @@ async function initStack(pulumi: Pulumi, ref: string, secretsProvider: string | 
       { cause },
     );
   }
+}
+
+/** Pulumi appends the keys of the secrets provider. A setting that is pasted at the end must be under `config:`. */
+function moveConfigToEnd(path: string): void {
+  writeFileSync(path, readFileSync(path, "utf8").replace(/^(config:\n[^]*?)^(\w[^]*)/m, "$2$1"));
 }
 
 function createFile(name: string, content: string, undoSteps: Undo[]): void {
