@@ -95,6 +95,8 @@ describe(`the stack that \`init\` of ${previousRelease} writes, for a team that 
 
     cluster = await startCluster();
     defer(() => cluster.destroy());
+    // That release cannot configure a server with a second private address.
+    cluster.network.sandbox.machinesWithDocker.clear();
     stacks = await createStacks(cluster, [], { withKubectl: false, fromTarball: true });
     defer(() => stacks.remove());
     receiver = await startWebhookReceiver(cluster.network.sandbox.pid, defer);

@@ -240,7 +240,6 @@ SYSTEMD_VIRTUALIZATION=vm:kvm exec /lib/systemd/system-generators/cloud-init-gen
 `;
 
 /** A company's image may include Docker. Its bridge is a second private address, so Consul cannot choose one itself. */
-const serverWithDocker = "consul-1";
 const addDockerBridge = `ip -n "$1" link add docker0 up type bridge
 ip -n "$1" address add 172.17.0.1/16 dev docker0`;
 
@@ -407,6 +406,7 @@ export async function createNetwork(
       nsenterArgs: ["-t", String(pid), "-m", "-n", "-p"],
       running,
       imageAdditions: new Map(),
+      machinesWithDocker: new Set(["consul-1"]),
       progress,
     };
     return {
@@ -465,6 +465,8 @@ export interface SandboxContext {
   readonly running: Set<ChildProcess>;
   /** Text that is appended to files of every new system disk, by path. */
   readonly imageAdditions: Map<string, string>;
+  /** The names of those that are created with Docker's bridge. */
+  readonly machinesWithDocker: Set<string>;
   readonly progress: Progress;
 }
 
@@ -774,7 +776,7 @@ async function createMachine(
     bridge,
     metadata.mac,
   );
-  if (name === serverWithDocker) await sandbox.runInSandbox(addDockerBridge, name);
+  if (sandbox.machinesWithDocker.has(name)) await sandbox.runInSandbox(addDockerBridge, name);
   await writeDhcpHost();
   await writeDisks();
   if (options.disk) await machine.attach(options.disk);
