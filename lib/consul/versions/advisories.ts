@@ -13,7 +13,7 @@ interface Advisory {
   readonly effect?: string;
 }
 
-/** A warning quotes the effect of the first one that applies. */
+/** The worst come first. A warning names the first one that applies. */
 const advisories: readonly Advisory[] = [
   { id: "CVE-2026-2808", fixedIn: "1.22.5", effect: "the Kubernetes auth method can read files on a server" },
   { id: "CVE-2026-19113", fixedIn: "2.0.3", effect: "any pod can exhaust its agent's memory without a token" },
@@ -44,13 +44,17 @@ export function listVersionWarnings(version: string): string[] {
   const unfixed = advisories.filter(
     ({ since = version, fixedIn }) => !isNewer(since, version) && isNewer(fixedIn, version),
   );
-  const names = unfixed.map(({ id, effect }, i) => (i === 0 && effect !== undefined ? `${id} (${effect})` : id));
-  if (names.length > 0) faults.push(`lacks the fixes for ${names.join(", ")}`);
+  const [worst] = unfixed;
+  if (worst !== undefined) {
+    const effect = worst.effect === undefined ? "" : ` (${worst.effect})`;
+    const count = unfixed.length === 1 ? "" : `${unfixed.length} CVEs, such as `;
+    faults.push(`lacks the fixes for ${count}${worst.id}${effect}`);
+  }
 
   if (releasesWithoutRaftMetrics.includes(version)) {
     faults.push("exports no Raft or gossip metrics, so the alerts that use them cannot fire");
   }
 
-  const fix = `Upgrade to ${recommendedVersion} (${formatDocsPath("operations/change-and-upgrade.md#upgrade-consul")})`;
+  const fix = `Upgrade to ${recommendedVersion} (${formatDocsPath("reference/settings.md#choose-a-consul-version")})`;
   return faults.map((fault) => `consul:version ${version} ${fault}. ${fix}`);
 }

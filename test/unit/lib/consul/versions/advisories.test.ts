@@ -10,12 +10,12 @@ describe("listVersionWarnings", () => {
   const versions = ["1.14.11", "1.22.3", "1.22.6", "2.0.1", "2.0.2", "2.0.3", "2.0.4", "2.1.0", "2.1.1"];
   const getText = (version: string) => listVersionWarnings(version).join("\n");
 
-  it("names each CVE until the release that fixes it", () => {
+  it("counts each CVE until the release that fixes it, and names the worst", () => {
     deepEqual(
-      versions.map((version) => getText(version).match(/CVE-/g)?.length ?? 0),
+      versions.map((version) => Number(/(\d+) CVEs/.exec(getText(version))?.[1] ?? 0)),
       [10, 16, 15, 15, 15, 8, 7, 3, 0],
     );
-    match(getText("1.22.6"), /without a token.*\. Upgrade to .*upgrade\.md#upgrade-consul/);
+    match(getText("1.22.6"), /such as CVE-2026-19113 \(.*token\)\. Upgrade to .*#choose-a-consul-version/);
   });
 
   it("names the releases without Raft metrics", () => {
