@@ -1,5 +1,6 @@
 import { Command, CommanderError, CommandUnknownOpts, OptionValues } from "@commander-js/extra-typings";
 import { tmpdir } from "os";
+import { showProgress } from "./output";
 
 /** Where a command writes. Results go to `write` (stdout); errors and progress go to stderr. */
 export interface Streams {
@@ -110,6 +111,7 @@ function reportError(error: unknown, program: Command, argv: readonly string[], 
       `\nA disk of this machine is full. Temporary files go to ${tmpdir()}: set TMPDIR to use another directory. ` +
       `Other files go to ${process.cwd()}, or to the path that you passed.`;
   }
+  showProgress("", true);
   streams.writeError(`${(command ?? program).name()}: ${message}\n`);
 
   // A script that parses the output must get JSON on failure too.

@@ -4,6 +4,7 @@
 import { parseResponse, Request } from "../../../lib/consul/api/client";
 import { operationPrefix } from "../../../lib/consul/lock/operation-lock";
 import { createServerSend } from "../../../lib/transport/server-requests";
+import { retry } from "../../../lib/util/poll";
 import type { Deployment } from "../../deployment/deployment";
 import { showProgress } from "../../framework/output";
 import { createGate } from "./guards";
@@ -26,6 +27,9 @@ interface StoredProgress extends Progress {
 /** A later restart has its own reason, and must not skip a server. */
 const resumableMs = 3_600_000;
 
+/** The server that has just stopped may have been the leader. */
+const electionMs = 15_000;
+
 /** @returns the progress of a recent, unfinished run for the same servers. Undefined if there is none, or it is unknown */
 export async function readProgress(
   deployment: Deployment,
@@ -47,7 +51,9 @@ export async function readProgress(
 /** A failure only means that a second run restarts these servers again. */
 export async function saveProgress(deployment: Deployment, kind: RestartKind, progress: Progress): Promise<void> {
   const body = JSON.stringify({ ...progress, updatedAt: Date.now() } satisfies StoredProgress);
-  await send(deployment, { method: "PUT", path: getPath(kind), body }).catch((error: unknown) => {
+  const save = () => send(deployment, { method: "PUT", path: getPath(kind), body });
+
+  await retry(save, { timeoutMs: electionMs, intervalMs: 1000 }).catch((error: unknown) => {
     showProgress(`  cannot record the progress, so a second run may repeat a ${kind}: ${(error as Error).message}`);
   });
 }
