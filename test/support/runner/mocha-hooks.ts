@@ -35,13 +35,30 @@ function printConsulLogs(): void {
   if (stdout) console.error(stdout);
 }
 
+const writeToStderr = process.stderr.write.bind(process.stderr);
+
+/** The warnings and the progress that the code under test has printed. Shown only if the test does not pass. */
+let heldBack = "";
+
+function holdBack(chunk: string | Uint8Array, ...rest: unknown[]): boolean {
+  heldBack += Buffer.from(chunk).toString();
+  const callback = rest.find((argument) => typeof argument === "function") as (() => void) | undefined;
+  callback?.();
+  return true;
+}
+
 export const mochaHooks: Mocha.RootHookObject = {
   afterEach(this: Mocha.Context) {
-    if (this.currentTest?.state === "failed") printConsulLogs();
+    const state = this.currentTest?.state;
+    if (state === "failed") printConsulLogs();
+
+    if (state !== "passed" && heldBack !== "") writeToStderr(heldBack);
+    heldBack = "";
   },
 };
 
 if (isParallelWorker) {
+  process.stderr.write = holdBack;
   Object.assign(console, { log: prefixWithTestFile(console.log), error: prefixWithTestFile(console.error) });
 
   // Keeps the logs of this worker's tests apart from those of other workers.
