@@ -8,6 +8,10 @@
 #                                          SERVER_TOKENS, which has a line `DESCRIPTION=ACCESSOR` for each server
 #   management-token.sh find SHA256 ID     prints `valid` if the token with this digest and accessor ID works
 #   management-token.sh pending DIRECTORY  prints `none` if `revoke` would change nothing
+# FILE is on a server's volume. It lists the SHA-256 of each token that a stack has deployed there.
+#   management-token.sh record FILE SHA256...           adds this stack's tokens to FILE
+#   management-token.sh find-orphaned FILE SHA256...    prints the accessor ID of each valid token in FILE, except these
+#   management-token.sh revoke-orphaned FILE SHA256...  revokes those tokens
 # @include scripts/json.sh
 find_json_parser
 directory=$2
@@ -108,7 +112,48 @@ find_token() {
   esac
 }
 
+# record_tokens FILE SHA256...
+record_tokens() {
+  file=$1
+  shift
+  # A full disk may have cut the last line short.
+  for digest in "$@"; do grep -qsxF "$digest" "$file" || printf '\n%s\n' "$digest" >>"$file"; done
+}
+
+# list_orphaned_tokens FILE SHA256...
+list_orphaned_tokens() {
+  file=$1
+  shift
+  [ -e "$file" ] || return 0
+  digests=$(awk -v own=" $* " 'NF && !index(own, " " $1 " ")' "$file") || return 1
+  [ -n "$digests" ] || return 0
+
+  global_management=00000000-0000-0000-0000-000000000001
+  accessors=$(api_rows "acl/tokens?consistent&policy=$global_management" '*' AccessorID) || return 1
+  for accessor in $accessors; do
+    secret=$(api_rows "acl/token/$accessor?consistent" . SecretID) || return 1
+    digest=$(printf %s "$secret" | sha256sum | cut -d ' ' -f 1)
+    case $digests in *"$digest"*) echo "$accessor" ;; esac
+  done
+}
+
+# revoke_orphaned_tokens FILE SHA256...
+revoke_orphaned_tokens() {
+  orphaned=$(list_orphaned_tokens "$@")
+  body=$(mktemp)
+  trap 'rm -f "$body"' EXIT
+  printf '{"Description":"%s"}' "$revoked" >"$body"
+
+  for accessor in $orphaned; do
+    api_call PUT "acl/token/$accessor" "$body" >/dev/null
+    echo "revoked the management token of a destroyed stack, with accessor ID $accessor"
+  done
+}
+
 case $1 in
+  record) shift && record_tokens "$@" ;;
+  find-orphaned) shift && list_orphaned_tokens "$@" ;;
+  revoke-orphaned) shift && revoke_orphaned_tokens "$@" ;;
   install) install_token ;;
   check) uses_token "$2" || echo outdated ;;
   find) find_token "$2" "$3" ;;

@@ -78,6 +78,7 @@ export async function retireCredentials(update: ServersUpdate, revokeTokens: Com
   } else if (rotatedTokens) {
     await runStep(update, steps.revokeOldManagementTokens, rotatedTokens);
   }
+  await runStep(update, steps.revokeOrphanedManagementTokens);
 
   if (skipsAllServers(update)) {
     log.warn(

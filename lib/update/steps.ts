@@ -15,6 +15,7 @@ import {
   mayHaveOldManagementTokens,
   revokeOldManagementTokens,
 } from "./changes/management-token";
+import { hasOrphanedManagementTokens, revokeOrphanedManagementTokens } from "./changes/orphaned-tokens";
 import { prepareToStop, setMinQuorum } from "./changes/raft";
 import { hasOtherUserData, repairInstance, restoreUserData, startStoppedInstance } from "./changes/repair";
 import { reloadServerPods, renewPodCertificates, replaceServerPod } from "./changes/server-pods";
@@ -171,6 +172,13 @@ export const steps = {
     lock: "wait",
     check: mayHaveOldManagementTokens,
     apply: revokeOldManagementTokens,
+  }),
+  revokeOrphanedManagementTokens: defineStep({
+    title: "Revoke a destroyed stack's management token",
+    when: "Server pods reuse its volumes",
+    lock: "wait",
+    check: hasOrphanedManagementTokens,
+    apply: revokeOrphanedManagementTokens,
   }),
   removeOldCredentials: defineStep({
     title: "Remove old gossip keys and agent tokens",

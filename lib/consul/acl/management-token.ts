@@ -76,6 +76,22 @@ export function revokePreviousTokens({ current, previous, servers }: ManagementT
   ];
 }
 
+/**
+ * A server's volume outlives its stack, so it lists the digests of the tokens that stacks have deployed on it. A label in
+ * Consul would not do: a snapshot would carry it to other servers, such as a standby's, which have the same names.
+ * - `record` adds this stack's tokens to the list.
+ * - `find-orphaned` prints a line for each other token in the list that is still valid.
+ * - `revoke-orphaned` revokes those, and prints a line for each.
+ * @param tokens every generation of this stack's token
+ */
+export function buildVolumeTokensCommand(
+  action: "record" | "find-orphaned" | "revoke-orphaned",
+  dataDir: string,
+  tokens: readonly string[],
+): Command {
+  return [{ script, args: [action, `${dataDir}/management-tokens.sha256`, ...tokens.map((token) => digest(token))] }];
+}
+
 function formatLines(lines: readonly string[]): string {
   return lines.map((line) => `${line}\n`).join("");
 }

@@ -5,6 +5,7 @@ import { retry } from "../../util/poll";
 import { NonRetryableError, runOnAnyHost } from "../../transport/transport";
 import { listUsableHosts } from "../hosts";
 import { defaultPollIntervalMs, ServersUpdate, Update } from "../update";
+import { recordManagementTokens } from "./orphaned-tokens";
 
 export interface GrantsArgs {
   /** The owner label in the descriptions of these policies and tokens. */
@@ -38,6 +39,9 @@ export async function applyServerAcl(update: ServersUpdate, objects: readonly Ac
     await runOnAnyHost(update.transport, await listUsableHosts(update), applyAclObjects(aclOwners.servers, objects));
     return { reasons: [] };
   });
+
+  // The update may still fail on the agents, and the stack be destroyed after that.
+  await recordManagementTokens(update);
 }
 
 export async function syncGrantsWithRetry(

@@ -17,6 +17,8 @@ import { resolveTestedConsul } from "../runner/consul-binary";
 import { reservePrefix } from "./addresses";
 
 export interface TestClusterOptions extends Pick<ClusterOptions, "binary" | "config" | "now" | "onCrash"> {
+  /** The directory of an earlier cluster, to start on its data. */
+  readonly dir?: string;
   /** Defaults to 3. With 1, the stack still declares three, so commands that check the quorum fail. */
   readonly servers?: 1 | 3 | 5;
   /** Defaults to 1. */
@@ -43,7 +45,7 @@ export class TestCluster extends Cluster {
     const tempDir = join(tmpdir(), `cluster-${randomUUID().slice(0, 8)}`);
     const config = { ...loopbackConfig(prefix, Math.max(servers, 3), agents), ...options.config };
     config["consul:servers"] = JSON.stringify({ ...JSON.parse(config["consul:servers"] ?? ""), ...serverSettings });
-    super({ ...options, dir: join(tempDir, "cluster"), config });
+    super({ dir: join(tempDir, "cluster"), ...options, config });
 
     this.prefix = prefix;
     this.config = config;
