@@ -11,7 +11,7 @@ const multipliers: Readonly<Record<string, number>> = { ...decimalSuffixes, ...b
 const quantityPattern = /^(\d+\.?\d*|\.\d+)([eE][+-]?\d+|[numkMGTPE]|[KMGTPE]i)?$/;
 
 /** Converts a Kubernetes quantity to a number. Returns NaN for any other string. */
-function parseQuantity(value: string): number {
+export function parseQuantity(value: string): number {
   const [, count, suffix = ""] = quantityPattern.exec(value) ?? [];
   const isExponent = /^[eE]./.test(suffix);
   return isExponent ? Number(`${count}${suffix}`) : Number(count) * (multipliers[suffix] ?? NaN);

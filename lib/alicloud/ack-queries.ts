@@ -34,6 +34,7 @@ export interface NodePool {
   readonly name: string;
   readonly vswitchIds: readonly string[];
   readonly securityGroupIds: readonly string[];
+  readonly hasAutoScaling: boolean;
 }
 
 export interface Addon {
@@ -65,6 +66,7 @@ interface ClusterResponse {
 
 interface NodePoolResponse {
   nodepool_info?: { name?: string };
+  auto_scaling?: { enable?: boolean } | null;
   scaling_group?: { vswitch_ids?: string[] | null; security_group_id?: string; security_group_ids?: string[] | null };
 }
 
@@ -126,12 +128,13 @@ export async function listNodePools(api: CloudApi, clusterId: string): Promise<N
     ClusterId: clusterId,
   });
 
-  return (nodepools ?? []).map(({ nodepool_info: info, scaling_group: group }) => {
+  return (nodepools ?? []).map(({ nodepool_info: info, scaling_group: group, auto_scaling: autoScaling }) => {
     const groupIds = [...(group?.security_group_ids ?? []), group?.security_group_id ?? ""];
     return {
       name: info?.name ?? "",
       vswitchIds: group?.vswitch_ids ?? [],
       securityGroupIds: [...new Set(groupIds)].filter((id) => id !== ""),
+      hasAutoScaling: autoScaling?.enable ?? false,
     };
   });
 }

@@ -3,13 +3,13 @@ import type { KubernetesApi } from "./api";
 import { listObjects } from "./list";
 import type { ObjectMeta } from "./pod";
 
-interface Taint {
+export interface Taint {
   readonly key: string;
   readonly value?: string;
   readonly effect?: string;
 }
 
-type Toleration = Readonly<Partial<Record<keyof Taint | "operator", string | undefined>>>;
+export type Toleration = Readonly<Partial<Record<keyof Taint | "operator", string | undefined>>>;
 
 export interface KubernetesNode {
   readonly metadata: { readonly name: string; readonly deletionTimestamp?: string };
@@ -55,8 +55,13 @@ function excludesAgent(taint: Taint, tolerations: readonly Toleration[]): boolea
   // Kubernetes' own taints describe a temporary condition.
   if (taint.effect === "PreferNoSchedule" || taint.key.startsWith("node.kubernetes.io/")) return false;
 
-  return !tolerations.some(({ key = taint.key, effect = taint.effect, operator, value = "" }) => {
+  return !isTolerated(taint, tolerations);
+}
+
+/** An empty key or effect matches every one. */
+export function isTolerated(taint: Taint, tolerations: readonly Toleration[]): boolean {
+  return tolerations.some(({ key = "", effect = "", operator, value = "" }) => {
     const matchesValue = operator === "Exists" || value === (taint.value ?? "");
-    return key === taint.key && effect === taint.effect && matchesValue;
+    return ["", taint.key].includes(key) && ["", taint.effect].includes(effect) && matchesValue;
   });
 }

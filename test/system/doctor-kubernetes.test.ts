@@ -1,4 +1,5 @@
-import { deepEqual, equal, match, ok } from "assert/strict";
+import { PatchStrategy, V1Pod, V1StatefulSetSpec } from "@kubernetes/client-node";
+import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import { Check } from "../../cli/report/finding";
@@ -11,7 +12,7 @@ import { createTempDir } from "../support/runner/temp-dir";
 import { useCleanups } from "../support/runner/cleanup";
 import { disableAddOns, editConfigBlock } from "../support/program/edit";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
-import { Manifest, monitoringCrds } from "../support/system/kube-objects";
+import { isKubernetesObject, Manifest, monitoringCrds, realNodes } from "../support/system/kube-objects";
 
 type CheckedStack = Parameters<typeof checkKubernetes>[0];
 const rbac = "rbac.authorization.k8s.io";
@@ -194,6 +195,8 @@ describe("doctor's Kubernetes checks, on a real API server", function () {
     deepEqual(listIds("fail"), ["kubernetes-permissions"]);
     deepEqual(listIds("unknown"), [
       "consul-namespace",
+      "pod-admission",
+      "pod-scheduling",
       "host-ports",
       "node-addresses",
       "app-namespaces",
@@ -201,6 +204,7 @@ describe("doctor's Kubernetes checks, on a real API server", function () {
       "dns-address",
       "terway",
     ]);
+    ok(checks.every(({ id, advisory }) => !/^pod-(admission|scheduling)$/.test(id) || advisory));
     equal(checks.find(({ id }) => id === "host-ports")?.permission, "list pods");
     match(
       getMessages(checks, "kubernetes-permissions"),
@@ -222,10 +226,42 @@ describe("doctor's Kubernetes checks, on a real API server", function () {
     ]);
   });
 
+  it("requires what the rollout of server pods uses, and no watch of their StatefulSet", async () => {
+    const stack = await runStack("dev");
+    const servers = { ...stack, resources: stack.resources.filter(({ name }) => name.startsWith("consul-server")) };
+    const kubeconfig = await createIdentity("without-pods", [
+      {
+        apiGroups: ["apps", "policy", "networking.k8s.io"],
+        resources: ["*"],
+        verbs: ["get", "create", "patch", "delete"],
+      },
+      {
+        apiGroups: [""],
+        resources: ["configmaps", "services", "serviceaccounts", "persistentvolumeclaims"],
+        verbs: ["*"],
+      },
+      { apiGroups: [""], resources: ["secrets", "pods/exec"], verbs: ["create", "delete"] },
+    ]);
+
+    await kube.waitFor("the permissions are named", async () => {
+      const message = getMessages(await check(servers, kubeconfig), "kubernetes-permissions");
+      deepEqual(message.split(/: |; /).slice(1).sort(), ["pods (get, list, delete)", "secrets (get, patch)"]);
+    });
+  });
+
+  it("falls back to the Pod Security label if the identity may not create pods", async () => {
+    const stack = await runStack("prod-agents", { cluster: { namespace: "shop", createNamespace: false } });
+    const kubeconfig = await createIdentity("reader", [{ apiGroups: ["*"], resources: ["*"], verbs: ["get", "list"] }]);
+
+    await kube.waitFor("the label is reported", async () =>
+      match(getMessages(await check(stack, kubeconfig), "pod-security"), /enforces the level baseline in shop/),
+    );
+  });
+
   it("requires what the controller's Roles grant, unless the identity may escalate and bind", async () => {
     const stack = await runStack("prod-agents", { agents: { controller: { enabled: true } } });
     const verbs = ["get", "list", "watch", "create", "patch", "delete"];
-    const resources = ["namespaces", "configmaps", "secrets", "services", "serviceaccounts", "pods"];
+    const resources = ["namespaces", "configmaps", "secrets", "services", "serviceaccounts", "pods", "resourcequotas"];
     const rules = [
       { apiGroups: [""], resources: [...resources, "endpoints", "nodes", "persistentvolumeclaims"], verbs },
       { apiGroups: ["apps", "batch", rbac, "scheduling.k8s.io", "monitoring.coreos.com"], resources: ["*"], verbs },
@@ -280,6 +316,254 @@ describe("doctor's Kubernetes checks, on a real API server", function () {
     deepEqual(
       listProblems(checks),
       kubernetesCheckIds.map((id, i) => `${i === 0 ? "fail" : "unknown"} ${id}`),
+    );
+  });
+});
+
+// The scheduler and the controllers are the judges: where it matters, a test also deploys the pods.
+describe("whether the cluster would admit and schedule the pods of dev", function () {
+  this.timeout(300_000);
+  let kube: Kube;
+  let dev: CheckedStack;
+  const defer = useCleanups();
+  const [first, , third] = realNodes as [Manifest, Manifest, Manifest];
+  const namespace = build("v1", "Namespace", "consul", {}, { "pod-security.kubernetes.io/enforce": "privileged" });
+
+  before(async function () {
+    kube = await startKubeOrSkip(this);
+    defer(() => kube.stop());
+    dev = await runStack("dev");
+
+    await kube.remove(realNodes.slice(2));
+  });
+
+  /** Compares the problems of the checks `pod-…`, one on each line. */
+  function expectReport(expected: RegExp, stack = dev): Promise<void> {
+    return kube.waitFor(
+      "the checks report what is expected",
+      async () => {
+        const checks = await checkKubernetes(stack, { kubeconfig: kube.kubeconfigFile });
+        const problems = checks.filter(({ id, status }) => id.startsWith("pod-") && status !== "ok");
+        const lines = problems.map(
+          ({ id, status, advisory, message }) => `${advisory ? "advisory" : status} ${id}: ${message}`,
+        );
+        match(lines.join("\n"), expected);
+      },
+      30,
+    );
+  }
+  const noProblems = /^$/;
+
+  async function withObjects(objects: readonly Manifest[], work: () => Promise<void>): Promise<void> {
+    await kube.apply(objects);
+    try {
+      await work();
+    } finally {
+      await kube.remove(objects);
+    }
+  }
+
+  async function patchNode({ metadata: { name } }: Manifest, spec: object): Promise<void> {
+    const patch = build("v1", "Node", name, { spec });
+    await kube.objects.patch(patch, undefined, undefined, undefined, undefined, PatchStrategy.MergePatch);
+  }
+
+  function listManifests({ resources }: CheckedStack, ...kinds: string[]): Manifest[] {
+    const manifests = resources.filter(isKubernetesObject).map(({ inputs }) => inputs as Manifest);
+    return manifests.filter(({ kind }) => kinds.includes(kind));
+  }
+
+  function expectServerPods(expected: { scheduled: number; unschedulable: number }): Promise<void> {
+    return kube.waitFor("the scheduler has decided", async () => {
+      const { items } = await kube.objects.list<V1Pod>("v1", "Pod", "consul");
+      const servers = items.filter(({ metadata }) => metadata?.name?.startsWith("consul-server"));
+      const scheduled = servers.filter(({ spec }) => spec?.nodeName).length;
+      const unschedulable = servers.filter(({ status }) => status?.conditions?.[0]?.reason === "Unschedulable").length;
+      deepEqual({ scheduled, unschedulable }, expected);
+    });
+  }
+
+  /** Deploys the servers for as long as `work` runs. Zonal volumes would tie them to the nodes of an earlier test. */
+  async function withServers(stack: CheckedStack, work: () => Promise<void>): Promise<void> {
+    await kube.apply([namespace, ...listManifests(stack, "ServiceAccount", "PersistentVolumeClaim")]);
+
+    const [statefulSet] = structuredClone(listManifests(stack, "StatefulSet")) as [Manifest];
+    const spec = statefulSet.spec as V1StatefulSetSpec;
+    delete spec.volumeClaimTemplates;
+    spec.template.spec?.volumes?.push({ name: "data", emptyDir: {} });
+    await withObjects([statefulSet], work);
+  }
+
+  function buildPolicy(resource: string, expression: string): Manifest[] {
+    const apiVersion = "admissionregistration.k8s.io/v1";
+    const resourceRules = [{ apiGroups: ["*"], apiVersions: ["*"], operations: ["CREATE"], resources: [resource] }];
+    const validations = [{ expression, message: "against our rules" }];
+    return [
+      build(apiVersion, "ValidatingAdmissionPolicy", "rules", {
+        spec: { matchConstraints: { resourceRules }, validations },
+      }),
+      build(apiVersion, "ValidatingAdmissionPolicyBinding", "rules", {
+        spec: { policyName: "rules", validationActions: ["Deny"] },
+      }),
+    ];
+  }
+  const noHostNetwork = buildPolicy("pods", "!has(object.spec.hostNetwork) || !object.spec.hostNetwork");
+
+  const buildQuota = (hard: object, fields: object = {}): Manifest =>
+    build("v1", "ResourceQuota", "consul/team", { spec: { hard, ...fields } });
+
+  it("fails with two nodes, besides the virtual ones", async () => {
+    await expectReport(
+      /^fail pod-scheduling: StatefulSet consul-server needs 3 nodes, .* but 2 of 4 can take a new pod: 2 virtual.*$/,
+    );
+  });
+
+  it("only warns if an autoscaler may add the third", async () => {
+    const warning = /^warn pod-scheduling: StatefulSet consul-server needs 3 nodes.*$/;
+    await withObjects([build("v1", "ConfigMap", "kube-system/cluster-autoscaler-status")], () => expectReport(warning));
+
+    const pool = { name: "elastic", vswitchIds: [], securityGroupIds: [], hasAutoScaling: true };
+    await expectReport(warning, { ...dev, listNodePools: () => Promise.resolve([pool]) });
+    await expectReport(/^unknown pod-scheduling: .* Cannot check for an autoscaler: denied$/, {
+      ...dev,
+      listNodePools: () => Promise.reject(new Error("denied")),
+    });
+  });
+
+  it("passes with three nodes before the namespace exists, and stores nothing", async () => {
+    await kube.objects.create(third);
+    await expectReport(noProblems);
+
+    const names = (await kube.objects.list("v1", "Namespace")).items.map(({ metadata }) => metadata?.name);
+    equal(names.includes("consul"), false);
+    for (const kind of ["Pod", "PersistentVolumeClaim"]) deepEqual((await kube.objects.list("v1", kind)).items, []);
+  });
+
+  it("reports a policy as unknown before the namespace exists, unless it rejects the namespace", async () => {
+    await withObjects(noHostNetwork, () =>
+      expectReport(
+        /^unknown pod-admission: consul does not exist yet, .* DaemonSet consul-agent .* against our rules$/,
+      ),
+    );
+    await withObjects(buildPolicy("namespaces", "'team' in object.metadata.labels"), () =>
+      expectReport(/^fail pod-admission: the API server rejects Namespace consul: .* against our rules$/),
+    );
+  });
+
+  it("does not fail for a quota of the namespace default", async () => {
+    const quota = build("v1", "ResourceQuota", "default/none", { spec: { hard: { pods: "0" } } });
+    await withObjects([quota], () => expectReport(/^(advisory pod-admission: .* exceeded quota.*\n?)+$/));
+  });
+
+  it("adds up the claims for a quota", async () => {
+    await kube.apply([namespace]);
+    await expectReport(noProblems);
+    await withObjects([buildQuota({ persistentvolumeclaims: "2" })], () =>
+      expectReport(/^fail pod-admission: .* persistentvolumeclaims \(needs 4 more, 0 of 2 used\)$/),
+    );
+  });
+
+  it("agrees with the scheduler on a cordon, and on a taint with and without its toleration", async () => {
+    await patchNode(third, { unschedulable: true });
+    await expectReport(/^fail pod-scheduling: .* 1 cordoned.*$/);
+    await withServers(dev, () => expectServerPods({ scheduled: 2, unschedulable: 1 }));
+
+    await patchNode(third, { unschedulable: false, taints: [{ key: "gpu", effect: "NoSchedule" }] });
+    await expectReport(/^fail pod-scheduling: .* 1 with the taint gpu.*$/);
+    await withServers(dev, () => expectServerPods({ scheduled: 2, unschedulable: 1 }));
+
+    const tolerant = await runStack("dev", { servers: { tolerations: [{ key: "gpu", operator: "Exists" }] } });
+    await expectReport(noProblems, tolerant);
+    await withServers(tolerant, () => expectServerPods({ scheduled: 3, unschedulable: 0 }));
+    await patchNode(third, { taints: [] });
+  });
+
+  const zone = { "topology.kubernetes.io/zone": "cn-hangzhou-h" };
+  for (const [title, servers, reason, scheduled, unschedulable] of [
+    ["a node selector", { nodeSelector: zone }, "2 without the label topology", 1, 2],
+    ["requests that fit no node", { resources: { requests: { cpu: "5" } } }, "3 with too little cpu", 0, 3],
+    ["five servers", { count: 5 }, "needs 5 nodes", 3, 2],
+  ] as const) {
+    it(`agrees with the scheduler on ${title}`, async () => {
+      const stack = await runStack("dev", { servers });
+
+      await expectReport(new RegExp(`^fail pod-scheduling: StatefulSet .*${reason}.*$`), stack);
+      await withServers(stack, () => expectServerPods({ scheduled, unschedulable }));
+    });
+  }
+
+  it("counts the pods on a full node only if a server cannot preempt them", async () => {
+    const containers = [{ name: "main", image: "example:1", resources: { requests: { cpu: "3900m" } } }];
+    const pod = build("v1", "Pod", "default/large", { spec: { nodeName: first.metadata.name, containers } });
+    const low = await runStack("dev", { servers: { priorityClassName: "low" } });
+    await kube.apply([build("scheduling.k8s.io/v1", "PriorityClass", "low", { value: 0 })]);
+
+    await withObjects([pod], async () => {
+      await expectReport(/^fail pod-scheduling: .* 1 with too little cpu.*$/, low);
+      await withServers(low, () => expectServerPods({ scheduled: 2, unschedulable: 1 }));
+
+      await expectReport(noProblems);
+      await withServers(dev, () => expectServerPods({ scheduled: 3, unschedulable: 0 }));
+    });
+  });
+
+  it("reports a LimitRange, and a policy for pods or for workloads", async () => {
+    const limits = [{ type: "Container", max: { memory: "600Mi" } }];
+    await withObjects([build("v1", "LimitRange", "consul/small", { spec: { limits } })], () =>
+      expectReport(/^fail pod-admission: .* pods of StatefulSet consul-server in consul: maximum memory .* 600Mi.*$/),
+    );
+    await withObjects(noHostNetwork, () => expectReport(/^fail pod-admission: .* pods of DaemonSet .* our rules$/));
+    await withObjects(buildPolicy("statefulsets", "'team' in object.metadata.labels"), () =>
+      expectReport(/^fail pod-admission: the API server rejects StatefulSet consul-server .* our rules$/),
+    );
+  });
+
+  it("passes a policy that rejects pods without an owner", async () => {
+    const policy = buildPolicy("pods", "has(object.metadata.ownerReferences)");
+    const bare = build("v1", "Pod", "default/bare", { spec: { containers: [{ name: "main", image: "example:1" }] } });
+
+    await withObjects(policy, async () => {
+      await kube.waitFor("the policy applies", () => rejects(kube.objects.create(bare, undefined, "All"), /our rules/));
+      await expectReport(noProblems);
+    });
+  });
+
+  it("reports a quota that each pod fits, but not all of them, unless they are outside its scope", async () => {
+    await withObjects([buildQuota({ "requests.cpu": "1" })], () =>
+      expectReport(/^fail pod-admission: .* requests.cpu \(needs 1.05 more, 0 of 1 used\)$/),
+    );
+    await withObjects([buildQuota({ pods: "6" })], () =>
+      expectReport(/^fail pod-admission: .* the stack's Jobs: pods.*$/),
+    );
+    await withObjects([buildQuota({ "limits.cpu": "100" })], () => expectReport(/^fail .* must specify limits.cpu/));
+
+    const matchExpressions = [{ scopeName: "PriorityClass", operator: "In", values: ["system-node-critical"] }];
+    await withObjects([buildQuota({ pods: "3" }, { scopeSelector: { matchExpressions } })], () =>
+      expectReport(noProblems),
+    );
+  });
+
+  it("does not fail a deployed stack for the quota that it fills, or for a cordon, but for a change that does not fit", async () => {
+    await withServers(dev, () =>
+      withObjects(
+        [
+          ...listManifests(dev, "DaemonSet"),
+          buildQuota({ pods: "6", "requests.cpu": "2", persistentvolumeclaims: "6" }),
+        ],
+        async () => {
+          await expectServerPods({ scheduled: 3, unschedulable: 0 });
+          await patchNode(third, { unschedulable: true });
+          await expectReport(
+            /^warn pod-admission: .* Jobs: pods \(needs 1 more, 6 of 6 used\)\nwarn pod-scheduling: .* 1 cordoned.*$/,
+          );
+
+          const larger = await runStack("dev", { servers: { resources: { requests: { cpu: "5" } } } });
+          await expectReport(
+            /^fail pod-admission: .* requests.cpu .*\nfail pod-scheduling: .* too little cpu.*$/,
+            larger,
+          );
+        },
+      ),
     );
   });
 });

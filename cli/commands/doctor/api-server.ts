@@ -1,3 +1,5 @@
+import { listNodePools } from "../../../lib/alicloud/ack-queries";
+import { createCloudApi } from "../../../lib/alicloud/api";
 import { AccessDeniedError, ApiError, CredentialsError } from "../../../lib/alicloud/errors";
 import { connectToApi } from "../../../lib/kubernetes/api";
 import { formatCommand } from "../../../lib/util/hints";
@@ -50,7 +52,10 @@ export async function checkApiServer(
       explainNoAccess,
     );
     const resources = await listResources(stack, settings);
-    const checks = await checkKubernetes({ settings, unusable, resources, hasExternalSettings, directory }, access);
+    const { ackClusterId } = cluster;
+    const listPools = cloud && ackClusterId ? () => listNodePools(createCloudApi(cloud), ackClusterId) : undefined;
+    const checked = { settings, unusable, resources, hasExternalSettings, directory, listNodePools: listPools };
+    const checks = await checkKubernetes(checked, access);
     if (!pull) return checks;
 
     const pulls = await attempt(async () => {

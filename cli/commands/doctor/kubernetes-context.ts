@@ -1,3 +1,4 @@
+import type { NodePool } from "../../../lib/alicloud/ack-queries";
 import { hasStatus, KubernetesApi } from "../../../lib/kubernetes/api";
 import { ObjectMeta } from "../../../lib/kubernetes/pod";
 import { PlainSettings } from "../../../settings";
@@ -14,6 +15,8 @@ export interface KubernetesContext extends MirrorUser {
   readonly directory?: PlannedStack["directory"];
   readonly cluster: NonNullable<PlainSettings["cluster"]>;
   readonly objects: readonly PlannedObject[];
+  /** Undefined unless the stack names an ACK cluster. */
+  readonly listNodePools?: (() => Promise<NodePool[]>) | undefined;
 }
 
 export interface ConfigMap {
@@ -43,7 +46,7 @@ export async function discoverKinds(api: KubernetesApi, apiVersion: string): Pro
 }
 
 /** The permission that RBAC denied, such as "list pods". Undefined for any other error, including admission's 403. */
-function findDeniedPermission(error: unknown): string | undefined {
+export function findDeniedPermission(error: unknown): string | undefined {
   if (!hasStatus(error, 403)) return undefined;
 
   const [, verb, resource] = /cannot (\w+) resource "([^"]+)"/.exec(error.message) ?? [];
@@ -70,6 +73,12 @@ export async function orUnknown(subject: string, check: () => Promise<Finding[]>
 export async function orWarning(subject: string, check: () => Promise<Finding[]>): Promise<Finding[]> {
   const findings = await orUnknown(subject, check);
   return findings.map((finding): Finding => (finding.permission ? { ...finding, status: "warn" } : finding));
+}
+
+/** Like `orUnknown`, for a check whose permissions a deployment does not need. Their lack is advisory. */
+export async function orAdvisory(subject: string, check: () => Promise<Finding[]>): Promise<Finding[]> {
+  const findings = await orUnknown(subject, check);
+  return findings.map((finding): Finding => (finding.permission ? { ...finding, advisory: true } : finding));
 }
 
 export function unique<T>(items: readonly (T | undefined)[]): T[] {

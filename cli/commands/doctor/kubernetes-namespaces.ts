@@ -1,9 +1,6 @@
 import { formatDocsPath } from "../../../lib/util/hints";
-import { hasStatus } from "../../../lib/kubernetes/api";
-import { fail, Finding, ok, unknown } from "../../report/finding";
+import { fail, Finding, ok } from "../../report/finding";
 import { findObject, KubernetesContext, orUnknown, unique } from "./kubernetes-context";
-
-const enforceLabel = "pod-security.kubernetes.io/enforce";
 
 export async function checkConsulNamespace({ api, cluster, objects }: KubernetesContext): Promise<Finding[]> {
   const { namespace, createNamespace } = cluster;
@@ -47,40 +44,4 @@ export async function checkOtherNamespaces({ api, cluster, objects }: Kubernetes
 
 function describeTerminating(namespace: string): Finding {
   return fail(`the namespace ${namespace} is being deleted`, "Wait until it is gone, and run `doctor` again");
-}
-
-/** Pods on the host network need the `privileged` level. All others meet `restricted`. */
-export async function checkPodSecurity(context: KubernetesContext): Promise<Finding[]> {
-  const { api, cluster, objects } = context;
-  const { namespace } = cluster;
-  if (!objects.some(({ podTemplate }) => podTemplate?.spec.hostNetwork)) return [];
-  if (cluster.createNamespace) return [ok(`the stack labels ${namespace} to admit pods on the host network`)];
-
-  const fix = `kubectl label --overwrite namespace ${namespace} ${enforceLabel}=privileged`;
-  const existing = await findObject(api, `/api/v1/namespaces/${namespace}`);
-  if (existing === undefined) {
-    return [unknown(`the namespace ${namespace} does not exist`, `Create it, then: ${fix}`)];
-  }
-
-  const level = existing.metadata.labels?.[enforceLabel];
-  const admitted = level === undefined ? await admitsHostNetwork(context) : level === "privileged";
-  if (admitted) return [ok(`${namespace} admits pods on the host network`)];
-
-  const source = level === undefined ? "the cluster's default level" : `the level ${level}`;
-  return [fail(`Pod Security admission enforces ${source} in ${namespace}, which rejects the host network`, fix)];
-}
-
-/** The default level is in the API server's configuration, which only a dry run reveals. It stores nothing. */
-async function admitsHostNetwork({ api, cluster }: KubernetesContext): Promise<boolean> {
-  const resources = { requests: { cpu: "10m", memory: "32Mi" }, limits: { cpu: "10m", memory: "32Mi" } };
-  const spec = { hostNetwork: true, containers: [{ name: "consul", image: "consul:dry-run", resources }] };
-  const pod = { apiVersion: "v1", kind: "Pod", metadata: { generateName: "consul-doctor-" }, spec };
-
-  try {
-    await api("POST", `/api/v1/namespaces/${cluster.namespace}/pods?dryRun=All`, pod);
-    return true;
-  } catch (error) {
-    if (hasStatus(error, 403) && error.message.includes("violates PodSecurity")) return false;
-    throw error;
-  }
 }

@@ -32,6 +32,8 @@ export interface PlannedObject {
   readonly replicas: number | undefined;
   /** What a Role grants. */
   readonly rules: readonly RoleRule[] | undefined;
+  /** As the provider would send it. That of a Secret is secret. */
+  readonly manifest: object;
 }
 
 /** The checks start from the program's resources, so that they cover a new kind of object without a change. */
@@ -58,5 +60,6 @@ function toPlannedObject({ type, inputs, options }: RegisteredResource): Planned
     podTemplate: spec?.template ?? spec?.jobTemplate?.spec.template,
     replicas: spec?.replicas,
     rules,
+    manifest: inputs,
   };
 }

@@ -7,19 +7,23 @@ import { Check, fail, Finding, ok, unknown } from "../../report/finding";
 import { KubernetesContext, orUnknown } from "./kubernetes-context";
 import { checkCorednsImport, checkDnsAddress } from "./kubernetes-dns";
 import { checkDockerHub } from "./kubernetes-docker-hub";
-import { checkConsulNamespace, checkOtherNamespaces, checkPodSecurity } from "./kubernetes-namespaces";
+import { checkConsulNamespace, checkOtherNamespaces } from "./kubernetes-namespaces";
 import { checkNodeAddresses, nodeAddressesCheckId } from "./kubernetes-node-addresses";
 import { listPlannedObjects } from "./kubernetes-objects";
 import { checkPermissions, isAllowed } from "./kubernetes-permissions";
 import { checkTerway } from "./kubernetes-terway";
 import { checkInjectionApi, checkPreStopSleep } from "./kubernetes-version";
 import { checkHostPorts, checkMonitoringCrds, checkPriorityClasses, checkStorageClass } from "./kubernetes-workloads";
+import { checkAdmission, checkPodSecurity } from "./pods/admission";
+import { checkScheduling } from "./pods/scheduling";
 
 /** A check returns nothing if it does not apply to the stack. */
 const checks: readonly [id: string, subject: string, run: (context: KubernetesContext) => Promise<Finding[]>][] = [
   ["kubernetes-permissions", "the permissions", checkPermissions],
   ["consul-namespace", "the namespace", checkConsulNamespace],
   ["pod-security", "Pod Security admission", checkPodSecurity],
+  ["pod-admission", "the admission of the pods", checkAdmission],
+  ["pod-scheduling", "the nodes for the pods", checkScheduling],
   ["host-ports", "the host ports", checkHostPorts],
   [nodeAddressesCheckId, "the nodes' addresses", checkNodeAddresses],
   ["app-namespaces", "the other namespaces", checkOtherNamespaces],
@@ -38,7 +42,7 @@ export const connectionCheckId = "kubernetes-api";
 
 export const kubernetesCheckIds: readonly string[] = [connectionCheckId, ...checks.map(([id]) => id)];
 
-interface CheckedStack extends Pick<KubernetesContext, "settings" | "unusable" | "hasExternalSettings" | "directory"> {
+interface CheckedStack extends Omit<KubernetesContext, "api" | "cluster" | "objects"> {
   readonly resources: readonly RegisteredResource[];
 }
 

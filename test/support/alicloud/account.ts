@@ -194,7 +194,9 @@ function createCluster(region: string, vswitches: readonly VSwitch[]): FakeClust
       { name: "coredns", version: "v1.11.3.5-5321daf49-aliyun" },
       { name: "kube-flannel-ds", version: "v0.15.1.23-33d25c1-aliyun" },
     ],
-    nodePools: [{ name: "default", vswitchIds: [...vswitchIds], securityGroupIds: [nodeSecurityGroupId] }],
+    nodePools: [
+      { name: "default", vswitchIds: [...vswitchIds], securityGroupIds: [nodeSecurityGroupId], hasAutoScaling: false },
+    ],
     // Names no server, so a test that forgets to set it connects to nothing.
     kubeconfig: "apiVersion: v1\nkind: Config\nclusters: []\ncontexts: []\nusers: []\n",
   };

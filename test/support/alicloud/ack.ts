@@ -27,8 +27,9 @@ export const ackHandlers: Handlers<"cs"> = {
   },
 
   "cs:DescribeClusterNodePools": (account, params) => ({
-    nodepools: getCluster(account, params).nodePools.map(({ name, vswitchIds, securityGroupIds }) => ({
+    nodepools: getCluster(account, params).nodePools.map(({ name, vswitchIds, securityGroupIds, hasAutoScaling }) => ({
       nodepool_info: { name },
+      auto_scaling: { enable: hasAutoScaling },
       scaling_group: {
         vswitch_ids: vswitchIds,
         security_group_id: securityGroupIds[0] ?? "",

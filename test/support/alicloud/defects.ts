@@ -147,7 +147,7 @@ export const otherDefects: Readonly<Record<string, Defect>> = {
     const admit = (sourceGroupId: string) => createRule({ sourceCidr: "", sourceGroupId });
     a.securityGroups.push({ ...nodeGroup(a), id: "sg-bp1gpu", ingressRules: [admit(nodeGroup(a).id)] });
     nodeGroup(a).ingressRules.push(admit("sg-bp1gpu"));
-    cluster(a).nodePools.push({ name: "gpu", vswitchIds: [], securityGroupIds: ["sg-bp1gpu"] });
+    cluster(a).nodePools.push({ name: "gpu", vswitchIds: [], securityGroupIds: ["sg-bp1gpu"], hasAutoScaling: false });
   }),
   "a rule that drops UDP": defect(/^fail node-security-group: .* blocks gossip/, (a) =>
     nodeGroup(a).ingressRules.push(createRule({ policy: "Drop", protocol: "UDP", portRange: "1/65535" })),

@@ -493,7 +493,12 @@ describe("doctor", function () {
       const ingressRules = [createRule({ sourceCidr: "0.0.0.0/0" })];
       const vswitchIds = account.vswitches.slice(0, 1).map(({ id }) => id);
       account.securityGroups.push({ id: "sg-gpu", vpcId, allowsMembers: true, ingressRules });
-      account.clusters[0]?.nodePools.push({ name: "gpu", vswitchIds, securityGroupIds: ["sg-gpu"] });
+      account.clusters[0]?.nodePools.push({
+        name: "gpu",
+        vswitchIds,
+        securityGroupIds: ["sg-gpu"],
+        hasAutoScaling: false,
+      });
       deepEqual(await listFixes(), [
         `warn: Allow TCP and UDP 8301 from 10.16.0.0/24 in ${nodeSecurityGroupId}.`,
         `warn: Allow TCP 8500 from 10.16.0.0/24 in ${nodeSecurityGroupId}.`,

@@ -330,7 +330,12 @@ describe("init", function () {
 
     it("covers every node pool, and names those in another security group", async () => {
       addVswitch(0, "vsw-gpu", "10.16.9.0/24");
-      getCluster().nodePools.push({ name: "gpu", vswitchIds: ["vsw-gpu"], securityGroupIds: ["sg-gpu"] });
+      getCluster().nodePools.push({
+        name: "gpu",
+        vswitchIds: ["vsw-gpu"],
+        securityGroupIds: ["sg-gpu"],
+        hasAutoScaling: false,
+      });
       const { nodeCidrs, warnings } = await init();
 
       ok(nodeCidrs.includes("10.16.9.0/24"));
