@@ -1,11 +1,11 @@
 // The deployed credentials of a cluster, including those that are not among the stack's outputs.
 
+import type { State } from "../../components/pulumi/decrypted-state";
 import type { GossipKeys } from "../../lib/consul/config/gossip";
 import type { ManagementTokens } from "../../lib/consul/acl/management-token";
 import { encodeGossipKey, formatTokenUuid } from "../../lib/consul/config/secrets";
 import { getTrustName, parseGeneration, getTrustResourceNames } from "../../lib/update/resource-names";
 import type { StackOutputs } from "./stack";
-import type { State } from "./state";
 
 /** Secret. */
 export interface Credentials {

@@ -1,6 +1,7 @@
 // Reads the generations of the credentials from the resources of components/trust.ts and
 // components/kubernetes/access-tokens.ts. An update creates a generation first, and deletes one last.
 
+import type { State } from "../../components/pulumi/decrypted-state";
 import { encodeGossipKey } from "../../lib/consul/config/secrets";
 import {
   GenerationName,
@@ -12,7 +13,7 @@ import {
   getTrustResourceNames,
 } from "../../lib/update/resource-names";
 import type { Generations, OverlappingGenerations } from "./generations";
-import { getStackOutputs, State } from "./state";
+import { getStackOutputs } from "./state";
 
 type Outputs = Readonly<Record<string, unknown>>;
 

@@ -2,6 +2,7 @@ import { execFile } from "child_process";
 import { existsSync, readFileSync } from "fs";
 import { join } from "path";
 import { promisify } from "util";
+import { parseState } from "../../components/pulumi/decrypted-state";
 import { CloudConfig } from "../../lib/alicloud/config";
 import { listInstanceIds } from "../../lib/update/guards/state";
 import { formatCommand, packaged } from "../../lib/util/hints";
@@ -14,7 +15,7 @@ import { projectDir } from "../project/paths";
 import { hasStackFile, loadPlaintextConfig, parseConfigValue, readProject, stackConfig } from "../project/stack-file";
 import { readDeployedGenerations } from "./deployed-generations";
 import type { Generations } from "./generations";
-import { ClusterComponent, findClusterComponents, findClusterId, getStackOutputs, parseState } from "./state";
+import { ClusterComponent, findClusterComponents, findClusterId, getStackOutputs } from "./state";
 
 /** Values by full key. Structured values are JSON-encoded. */
 type PulumiConfig = Readonly<Record<string, string>>;

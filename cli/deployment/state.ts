@@ -1,25 +1,6 @@
-import type * as rpc from "@pulumi/pulumi/runtime/rpc";
+import type { State, StateResource } from "../../components/pulumi/decrypted-state";
 import { getClusterIdResourceName } from "../../lib/update/resource-names";
 import { cloudKeys } from "../../settings/cloud";
-
-// Repeated here, because the SDK is slow to load. Their types keep them equal to the SDK's.
-const specialSigKey: typeof rpc.specialSigKey = "4dabf18193072939515e22adb298388d";
-const specialSecretSig: typeof rpc.specialSecretSig = "1b47061264138c4ac30d75fd1eb44270";
-
-/** The fields of a resource in `pulumi stack export` that the commands use. */
-interface Resource {
-  readonly urn: string;
-  readonly type: string;
-  readonly id?: string;
-  readonly parent?: string;
-  /** A provider reference: `<urn>::<id>`. */
-  readonly provider?: string;
-  readonly inputs?: Readonly<Record<string, unknown>>;
-  readonly outputs?: Readonly<Record<string, unknown>>;
-}
-
-/** The resources of a stack, with secrets in plain text. */
-export type State = readonly Resource[];
 
 /** A `ConsulCluster` in a user's own Pulumi program. */
 export interface ClusterComponent {
@@ -27,21 +8,6 @@ export interface ClusterComponent {
   readonly outputs: Readonly<Record<string, unknown>>;
   /** The config of its explicit alicloud provider. Undefined if it uses the default provider. */
   readonly cloud: Readonly<Record<string, string>> | undefined;
-}
-
-/** @param json the output of `pulumi stack export --show-secrets` */
-export function parseState(json: string): State {
-  const { deployment } = JSON.parse(json, unwrapSecret) as { deployment?: { resources?: State } | null };
-  return deployment?.resources ?? [];
-}
-
-/** A JSON reviver that replaces Pulumi's secret envelopes with their values. */
-function unwrapSecret(_key: string, value: unknown): unknown {
-  if (value === null || typeof value !== "object") return value;
-
-  const { [specialSigKey]: signature, plaintext } = value as { [specialSigKey]?: unknown; plaintext?: unknown };
-  const isSecret = signature === specialSecretSig && typeof plaintext === "string";
-  return isSecret ? JSON.parse(plaintext, unwrapSecret) : value;
 }
 
 export function getStackOutputs(state: State): Readonly<Record<string, unknown>> {
@@ -87,6 +53,6 @@ function getProviderConfig(state: State, componentUrn: string): ClusterComponent
 }
 
 /** The engine creates a default provider from the stack config if the program does not supply one. */
-function isDefaultProvider({ urn }: Resource): boolean {
+function isDefaultProvider({ urn }: StateResource): boolean {
   return /::default(_[^:]*)?$/.test(urn);
 }

@@ -2,7 +2,7 @@ import { deepEqual, doesNotMatch, equal, match, ok, rejects } from "assert/stric
 import { execFileSync } from "child_process";
 import { readFileSync, writeFileSync } from "fs";
 import { join } from "path";
-import type { State } from "../../cli/deployment/state";
+import type { State } from "../../components/pulumi/decrypted-state";
 import { resolveTestedConsul, testedVersion } from "../support/runner/consul-binary";
 import { openPage } from "../support/docs/page";
 import { serverPlacements } from "../support/e2e/cluster";

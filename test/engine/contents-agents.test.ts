@@ -2,7 +2,7 @@ import { equal, match } from "assert/strict";
 import { mkdirSync, writeFileSync } from "fs";
 import { dirname, join } from "path";
 import { stringify } from "yaml";
-import { parseState } from "../../cli/deployment/state";
+import { parseState } from "../../components/pulumi/decrypted-state";
 import { deriveAccessorId } from "../../lib/consul/acl/objects";
 import { formatTokenUuid } from "../../lib/consul/config/secrets";
 import { useCleanups } from "../support/runner/cleanup";

@@ -2,7 +2,7 @@ import { deepEqual, doesNotMatch, equal, match } from "assert/strict";
 import { readFileSync } from "fs";
 import { join } from "path";
 import { stringify } from "yaml";
-import { parseState } from "../../cli/deployment/state";
+import { parseState } from "../../components/pulumi/decrypted-state";
 import { programDir } from "../../cli/project/paths";
 import { formatTokenUuid } from "../../lib/consul/config/secrets";
 import { formatReport } from "../../policy/check-preview";

@@ -1,5 +1,6 @@
 import { doesNotMatch, equal, match } from "assert/strict";
-import { findClusterId, parseState } from "../../cli/deployment/state";
+import { findClusterId } from "../../cli/deployment/state";
+import { parseState } from "../../components/pulumi/decrypted-state";
 import { Project, requirePulumi } from "../support/engine/project";
 import { formatStackInit } from "../support/engine/vault";
 import { updateRegion } from "../support/engine/region";

@@ -1,7 +1,7 @@
 import { deepEqual, doesNotMatch, match } from "assert/strict";
 import { writeFileSync } from "fs";
 import { join } from "path";
-import { parseState } from "../../cli/deployment/state";
+import { parseState } from "../../components/pulumi/decrypted-state";
 import { useCleanups } from "../support/runner/cleanup";
 import { eventually } from "../support/harness/health";
 import type { ExportsEntry } from "../../lib/peering/exports";

@@ -1,7 +1,7 @@
 import { deepEqual } from "assert/strict";
 import { readDeployedGenerations } from "../../cli/deployment/deployed-generations";
 import { findReverts } from "../../cli/deployment/generations";
-import type { State } from "../../cli/deployment/state";
+import type { State } from "../../components/pulumi/decrypted-state";
 import { parseLocalSettings } from "../../cli/local-cluster/stack-settings";
 import { MockProviders, runProgram } from "../../cli/offline/run-program";
 import { formatEdit } from "../../cli/project/edit-stack-file";

@@ -1,10 +1,10 @@
 // Instances are found by VPC, datacenter and name, which a copied stack file shares with the original. Only the state
 // says which of them a command may reach.
 
+import { parseState } from "../../../components/pulumi/decrypted-state";
 import type { EcsTransportArgs } from "../../../lib/alicloud/ecs-transport";
 import { listInstanceIds } from "../../../lib/update/guards/state";
 import { runPulumi, Stack } from "../stack";
-import { parseState } from "../state";
 
 /** @returns the arguments of a transport for which any other instance is missing */
 export function restrictToState(

@@ -3,7 +3,7 @@
 import { ok } from "assert/strict";
 import { writeFileSync } from "fs";
 import { join } from "path";
-import { parseState } from "../../../cli/deployment/state";
+import { parseState } from "../../../components/pulumi/decrypted-state";
 import { issueSelfSignedCert } from "../../../cli/local-cluster/certificates";
 import { Project } from "./project";
 

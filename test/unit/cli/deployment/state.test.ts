@@ -1,5 +1,6 @@
 import { deepEqual } from "assert/strict";
-import { findClusterComponents, getStackOutputs, parseState } from "../../../../cli/deployment/state";
+import { findClusterComponents, getStackOutputs } from "../../../../cli/deployment/state";
+import { parseState } from "../../../../components/pulumi/decrypted-state";
 
 /** A secret as `pulumi stack export --show-secrets` prints it. */
 const secret = (value: unknown) => ({
