@@ -16,6 +16,7 @@ import { peerCommand } from "./commands/peer/command";
 import { previewCommand } from "./commands/preview/command";
 import { recoverCommand } from "./commands/recover/command";
 import { createRotateCommand } from "./commands/rotate/command";
+import { secretCommand } from "./commands/secret/command";
 import { createServerCommand } from "./commands/server/command";
 import { createSnapshotCommand } from "./commands/snapshot/command";
 import { startCommand } from "./commands/start/command";
@@ -43,6 +44,7 @@ export const subcommands: readonly Subcommand[] = [
     createDebugCommand(),
     dueCommand,
     createUiCommand(),
+    secretCommand,
   ]),
   ...listUnder("Operate:", [
     createExecCommand(),

@@ -1,6 +1,6 @@
 // The parts of a message that depend on which deployment it is about.
 
-import { formatCommand } from "../../lib/util/hints";
+import { formatCommand, formatSecretCommand } from "../../lib/util/hints";
 import { ClusterDirectory } from "../local-cluster/cluster-directory";
 import type { Stack } from "./stack";
 
@@ -30,9 +30,9 @@ export function findLogFile({ directory }: Stack, node: string): string | undefi
 }
 
 /** How to get a token, without printing it. */
-export function formatTokenHint({ name, reference = name, directory, outputs }: Stack): string {
+export function formatTokenHint({ name, reference = name, directory, component, outputs }: Stack): string {
   if (directory !== undefined) return `cat '${new ClusterDirectory(directory).tokenFile}'`;
   if (outputs.managementToken === "") return "if ACLs are enabled, ask the servers' operator for a token";
 
-  return `pulumi stack output managementToken --show-secrets -s ${reference}`;
+  return formatSecretCommand("managementToken", reference, component);
 }

@@ -7,6 +7,7 @@ import { shellQuote } from "../../lib/consul/commands";
 import { listsReadinessGate, matchesService } from "../../lib/controller/runtime/config";
 import { hasPodEnded, isPodReady } from "../../lib/kubernetes/pod";
 import { escapeControlCharacters } from "../../lib/util/escape";
+import { formatSecretCommand } from "../../lib/util/hints";
 import { getAppSecretName } from "../../lib/update/resource-names";
 import { findMissingGates, findUnfollowedGates, findUnnoticedHangs, listRegisteredPods } from "./app-pods";
 import { App, groupPodsByApp, listServicePatterns, Registrations } from "./catalog";
@@ -120,7 +121,7 @@ function describeUnregisteredPod(pod: V1Pod): string {
 }
 
 function buildTokenCommand(app: App | undefined, stackName: string): string {
-  if (app === undefined) return `pulumi stack output managementToken --show-secrets --stack ${stackName}`;
+  if (app === undefined) return formatSecretCommand("managementToken", stackName);
   return `kubectl -n ${app.namespace} get secret ${getAppSecretName(app.name)} -o jsonpath='{.data.token}' | base64 -d`;
 }
 

@@ -6,6 +6,9 @@ import type * as rpc from "@pulumi/pulumi/runtime/rpc";
 const specialSigKey: typeof rpc.specialSigKey = "4dabf18193072939515e22adb298388d";
 const specialSecretSig: typeof rpc.specialSecretSig = "1b47061264138c4ac30d75fd1eb44270";
 
+/** The value of an output that `up --target` or `--continue-on-error` has left unknown. */
+export const unknownValue: typeof rpc.unknownValue = "04da6b54-80e4-46f7-96ec-b56ff0331ba9";
+
 /** The fields of an exported resource that this program uses. */
 export interface StateResource {
   readonly urn: string;

@@ -26,6 +26,12 @@ export function formatCommand(name: string, args?: string): string {
   return args === undefined ? task : `${task} -- ${args}`;
 }
 
+/** The command that prints a secret. Never `npm run`, whose banner would go into a pipe with it. */
+export function formatSecretCommand(name: string, stack: string, component?: string): string {
+  const command = `npx consul-alicloud secret ${name} --stack ${stack}`;
+  return component === undefined ? command : `${command} --component ${component}`;
+}
+
 /**
  * Returns a path of the manual that exists in the user's project.
  * @param page relative to docs/, and optionally with an anchor

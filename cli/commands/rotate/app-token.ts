@@ -4,6 +4,7 @@ import { describeBlockers } from "../../../lib/kubernetes/restart";
 import { listTokenUsers, planSecretRestarts, restartSecretUsers } from "../../../lib/kubernetes/secret-users";
 import { formatWorkload } from "../../../lib/kubernetes/workload";
 import { getAccessName, getAppSecretName, getHolderTokenName } from "../../../lib/update/resource-names";
+import { formatSecretCommand } from "../../../lib/util/hints";
 import { revokesPreviousToken } from "../../../settings/apps";
 import type { Deployment } from "../../deployment/deployment";
 import { showProgress } from "../../framework/output";
@@ -89,7 +90,7 @@ async function planClientSwitch(
 ): Promise<NonNullable<Subject["switchClients"]>> {
   const { cluster } = deployment.settings;
   if (namespace === undefined || cluster === undefined) {
-    const command = `pulumi stack output appTokens --show-secrets -s ${deployment.name}`;
+    const command = formatSecretCommand(`appTokens.${name}`, deployment.name, deployment.component);
     return { instruction: `Give ${name} its new token from \`${command}\`` };
   }
 

@@ -1,5 +1,5 @@
 import { auditTokens, parseTokenAudit } from "../../../lib/consul/acl/token-audit";
-import { formatDocsPath } from "../../../lib/util/hints";
+import { formatDocsPath, formatSecretCommand } from "../../../lib/util/hints";
 import { getTrustName, getTrustResourceNames } from "../../../lib/update/resource-names";
 import type { Deployment } from "../../deployment/deployment";
 import { ClusterDirectory } from "../../local-cluster/cluster-directory";
@@ -54,6 +54,5 @@ async function listServiceWarnings(deployment: Deployment): Promise<string[]> {
 
 function describeLocation({ name, servers, directory = "", component }: Deployment): string {
   if (servers.platform === "local") return new ClusterDirectory(directory).tokenFile;
-  if (component !== undefined) return `the managementToken output of the ConsulCluster ${component}`;
-  return `\`pulumi stack output managementToken --show-secrets -s ${name}\``;
+  return `\`${formatSecretCommand("managementToken", name, component)}\``;
 }

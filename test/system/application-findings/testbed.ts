@@ -222,11 +222,11 @@ export class Testbed {
 
   /** Runs the finding's first command. No kubelet serves `exec`, so the agent's command runs on this host. */
   async runCommand(finding: string): Promise<string> {
-    const [, command = "false"] = /`((?:kubectl|pulumi) [^`]*)`/.exec(finding) ?? [];
+    const [, command = "false"] = /`((?:kubectl|npx) [^`]*)`/.exec(finding) ?? [];
     const directory = join(this.cluster.tempDir, "bin");
     const shims = {
       consul: `exec '${this.cluster.consul}' "$@"`,
-      pulumi: `[ "$*" = "stack output managementToken --show-secrets --stack prod" ] && cat '${this.cluster.tokenFile}'`,
+      npx: `[ "$*" = "consul-alicloud secret managementToken --stack prod" ] && cat '${this.cluster.tokenFile}'`,
       kubectl: `[ "$3" = exec ] || exec '${this.kubectl}' "$@"
         case $5 in ${agentNames.map((name) => `${name}) address=${this.cluster.api(name).address};;`).join(" ")} esac
         shift 8; CONSUL_HTTP_ADDR=$address exec "$@"`,

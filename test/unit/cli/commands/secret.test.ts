@@ -1,0 +1,58 @@
+import { deepEqual, match } from "assert/strict";
+import { delimiter } from "path";
+import { secretCommand } from "../../../../cli/commands/secret/command";
+import { stackConfig } from "../../../../cli/project/stack-file";
+import { unknownValue } from "../../../../components/pulumi/decrypted-state";
+import { outputsVersion, secretOutputs } from "../../../../stacks/outputs";
+import { runCommand } from "../../../support/cli/run-command";
+import { fakePulumi } from "../../../support/fakes/pulumi";
+import { useTempDir } from "../../../support/runner/temp-dir";
+
+describe("the secret command", () => {
+  const directory = useTempDir();
+  const originalPath = process.env.PATH ?? "";
+
+  before(() => (process.env.PATH = directory + delimiter + originalPath));
+  after(() => (process.env.PATH = originalPath));
+
+  async function run(name: string, outputs: object) {
+    fakePulumi(directory, stackConfig("prod"), { outputsVersion, ...outputs });
+
+    const printed = { stdout: "", stderr: "" };
+    const code = await runCommand(
+      secretCommand,
+      [name, "--stack", "prod"],
+      (text) => (printed.stdout += text),
+      (text) => (printed.stderr += text),
+    );
+    return { code, ...printed };
+  }
+
+  it("prints every secret output, and nothing else on standard output", async () => {
+    for (const name of secretOutputs) {
+      const { code, stdout, stderr } = await run(name, { [name]: ["value"] });
+
+      deepEqual({ code, stdout }, { code: 0, stdout: '["value"]\n' }, stderr);
+    }
+  });
+
+  it("prints the tokens of applications as JSON, or one of them as text", async () => {
+    const appTokens = { billing: "first", reports: "second" };
+
+    const all = await run("appTokens", { appTokens });
+    const one = await run("appTokens.billing", { appTokens });
+
+    deepEqual({ all: JSON.parse(all.stdout) as unknown, one: one.stdout }, { all: appTokens, one: "first\n" });
+  });
+
+  it("fails for a secret that is missing, empty or blanked, and names the others", async () => {
+    const outputs = { agentToken: unknownValue, machineUserData: "", appTokens: { billing: "first" } };
+
+    for (const name of ["appTokens.orders", "machineUserData", "agentToken"]) {
+      const { code, stdout, stderr } = await run(name, outputs);
+
+      deepEqual({ code, stdout }, { code: 2, stdout: "" });
+      match(stderr, /prod has no secret \S+ \(available: appTokens, appTokens\.billing\)/);
+    }
+  });
+});
