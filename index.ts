@@ -3,11 +3,12 @@ import { ecsApi } from "./lib/alicloud/ecs-api";
 import { loadCloudConfig, loadSettings } from "./settings";
 import { createConsulStack } from "./stacks/consul";
 import { withReadme } from "./stacks/readme";
+import { selectExports } from "./stacks/stored-outputs";
 import { withWarnings } from "./stacks/warnings";
 
 export = runStandalone(() => {
   const settings = loadSettings();
   const outputs = createConsulStack(settings, ecsApi(loadCloudConfig()));
 
-  return withWarnings(withReadme(outputs), settings);
+  return selectExports(withWarnings(withReadme(outputs, settings), settings), settings);
 });

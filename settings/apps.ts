@@ -74,7 +74,7 @@ const app = z.strictObject({
   namespace: dnsLabel
     .optional()
     .describe(
-      "Existing namespace in which to create the token Secret. Omit it for an application outside Kubernetes, and read the token from the `appTokens` output.",
+      "Existing namespace in which to create the token Secret. Omit it for an application outside Kubernetes, whose token is in `appTokens`.",
     ),
   services: permissions.services
     .default([])

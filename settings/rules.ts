@@ -37,6 +37,7 @@ export const crossBlockRules: readonly CrossBlockRule[] = [
   validateContents,
   validateAlerts,
   validateMachines,
+  validateExportSecrets,
   validateLogins,
   validateAgentPlatform,
   validateNodeCache,
@@ -215,6 +216,11 @@ function validateMachines({ servers, machines }: ParsedSettings, report: IssueRe
     ["machines"],
     "requires ECS or existing servers, in this stack or in consul:serversStack: VMs join the servers by IP address",
   );
+}
+
+function validateExportSecrets({ exportSecrets, servers }: ParsedSettings, report: IssueReporter): void {
+  if (exportSecrets || servers?.platform !== "local") return;
+  report(["exportSecrets"], "must be true for local servers, which have no Pulumi state to keep the secrets in");
 }
 
 function validateLogins({ version, servers, logins }: ParsedSettings, report: IssueReporter): void {

@@ -16,7 +16,7 @@ import { migration } from "./migration";
 import { monitoring } from "./monitoring";
 import { peers } from "./peers";
 import { gate, servers } from "./servers";
-import { consulVersion, dnsLabel, duration, integer, list, oneOf, text } from "./values";
+import { consulVersion, dnsLabel, duration, flag, integer, list, oneOf, text } from "./values";
 
 /** The schema of all settings. Rules that span several blocks are in rules.ts. */
 export const schema = z.strictObject({
@@ -85,6 +85,9 @@ export const schema = z.strictObject({
   serversStack: text("a fully qualified stack name (organization/project/stack)", /^[^\s/]+\/[^\s/]+\/[^\s/]+$/)
     .optional()
     .describe("The stack that manages the servers, as organization/project/stack. Conflicts with `servers`."),
+  exportSecrets: flag
+    .default(true)
+    .describe("Exports the keys and tokens to every stack that references this one. See docs/reference/outputs.md."),
   agents: agents.optional().describe("The Consul client agents. Use `{}` to run them on Kubernetes with the defaults."),
   machines: machines
     .optional()

@@ -22,7 +22,10 @@ export interface Expiry {
 /** The version of `ConsulOutputs`. Fields are only ever added. Changing a field's meaning increments the version. */
 export const outputsVersion = 1;
 
-/** The outputs of a Consul stack. `index.ts` exports them, and other programs read them with `consulOutputs`. */
+/**
+ * The outputs of a Consul stack. `index.ts` exports them, and other programs read them with `consulOutputs`. A stack
+ * that sets consul:exportSecrets to false omits the secret ones.
+ */
 export interface ConsulOutputs {
   outputsVersion: pulumi.Output<number>;
   /** prod, staging, dev or local. */
@@ -159,6 +162,13 @@ function checkVersion(stack: pulumi.StackReference, stackName: string, version: 
 }
 
 function checkValue(stack: pulumi.StackReference, stackName: string, field: OutputName, value: unknown): void {
+  if (value === undefined && isSecret[field]) {
+    const message =
+      `stack ${stackName} has no output "${field}". If it sets consul:exportSecrets to false, pass the value from ` +
+      `\`npx consul-alicloud secret\` in this stack's own config. Otherwise run \`pulumi up\` on that stack with this release`;
+    throw getSharedError(stack, message, "missing secret");
+  }
+
   if (value === undefined) {
     const message = `stack ${stackName} has no output "${field}". Run \`pulumi up\` on that stack with this release`;
     throw getSharedError(stack, message, "missing output");
@@ -181,8 +191,9 @@ function formatDecryptionError(field: OutputName, stack: string): string {
 /**
  * The connection details of an application in consul:apps. For an application outside Kubernetes the result is secret,
  * because its environment contains the token. The output fails if there is no such application.
+ * @param token the token of an application outside Kubernetes. Required unless the Consul stack exports its secrets.
  */
-export function appAccess(consul: ConsulOutputs, name: string): pulumi.Output<AppAccess> {
+export function appAccess(consul: ConsulOutputs, name: string, token?: pulumi.Input<string>): pulumi.Output<AppAccess> {
   return consul.apps.apply((apps): pulumi.Output<AppAccess> => {
     const access = findApp(consul, apps, name);
 
@@ -197,7 +208,9 @@ export function appAccess(consul: ConsulOutputs, name: string): pulumi.Output<Ap
     }
 
     const isOutsideKubernetes = access.secretName === "";
-    return isOutsideKubernetes ? addTokenToEnvironment(consul, name, access) : pulumi.output(access);
+    if (!isOutsideKubernetes) return pulumi.output(access);
+
+    return pulumi.secret(token ?? readAppToken(consul, name)).apply((value) => addTokenToEnvironment(access, value));
   });
 }
 
@@ -218,12 +231,15 @@ function findApp(consul: ConsulOutputs, apps: Readonly<Record<string, AppAccess>
   );
 }
 
-function addTokenToEnvironment(consul: ConsulOutputs, appName: string, access: AppAccess): pulumi.Output<AppAccess> {
+function readAppToken(consul: ConsulOutputs, appName: string): pulumi.Output<string> {
   return consul.appTokens.apply((tokens) => {
     const token = tokens[appName];
     if (token === undefined) throw getSharedError(consul, formatDecryptionError("appTokens", "the Consul stack"));
-
-    const tokenEnvVars = tokenVariables.map((name) => ({ name, value: token }));
-    return { ...access, environment: [...access.environment, ...tokenEnvVars] };
+    return token;
   });
+}
+
+function addTokenToEnvironment(access: AppAccess, token: string): AppAccess {
+  const tokenEnvVars = tokenVariables.map((name) => ({ name, value: token }));
+  return { ...access, environment: [...access.environment, ...tokenEnvVars] };
 }

@@ -1,4 +1,5 @@
 import * as pulumi from "@pulumi/pulumi";
+import type { Settings } from "../settings";
 import type { ConsulOutputs } from "./outputs";
 
 interface Guidance {
@@ -9,10 +10,13 @@ interface Guidance {
 }
 
 /** Adds the outputs that tell an operator what to run. */
-export function withReadme(outputs: ConsulOutputs): ConsulOutputs & Guidance {
+export function withReadme(outputs: ConsulOutputs, { exportSecrets }: Settings): ConsulOutputs & Guidance {
   const stack = pulumi.getStack();
   const { environment, datacenter, consulVersion, serverNames, serverUrls } = outputs;
   const summary = pulumi.output({ environment, datacenter, consulVersion, serverNames, serverUrls });
+  const showToken = exportSecrets
+    ? `pulumi stack output managementToken --show-secrets -s ${stack}`
+    : `npx consul-alicloud secret managementToken --stack ${stack}`;
 
   const readme = summary.apply((cluster) =>
     [
@@ -28,7 +32,7 @@ export function withReadme(outputs: ConsulOutputs): ConsulOutputs & Guidance {
       `| List due maintenance | \`npx consul-alicloud due ${stack}\` |`,
       `| Open the UI | \`npx consul-alicloud ui ${stack}\` |`,
       `| Collect a debug bundle | \`npx consul-alicloud debug ${stack}\` |`,
-      `| Show the management token | \`pulumi stack output managementToken --show-secrets -s ${stack}\` |`,
+      `| Show the management token | \`${showToken}\` |`,
       `| Change a setting | Edit \`Pulumi.${stack}.yaml\`, then \`pulumi up -s ${stack}\` |`,
       "",
     ].join("\n"),

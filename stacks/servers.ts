@@ -20,8 +20,8 @@ import { ExistingServersSettings, ServersSettings } from "../settings";
 import { listensForPeers } from "../settings/peers";
 import { connectToConsul } from "./contents";
 import { useExistingServers } from "./existing-servers";
-import { consulOutputs } from "./outputs";
 import { Servers } from "./server-types";
+import { readServersStack } from "./servers-stack";
 import { Stack } from "./stack";
 
 type Deployment = Omit<Servers, "outputs" | "addresses">;
@@ -51,16 +51,16 @@ export function createServers(stack: Stack): Servers {
   return { ...result, lock: createUpdateLock(async (requests) => (await connect()).send(requests), serversStack) };
 }
 
-/** Reads the servers from the outputs of the stack in consul:serversStack. */
+/** Refers to the servers of the stack in consul:serversStack. */
 function useServersStack({ settings, scope }: Stack): Omit<Servers, "transport" | "retire"> {
   const { serversStack, version } = settings;
   if (serversStack === undefined) throw new Error("either consul:servers or consul:serversStack must be set");
 
-  const outputs = consulOutputs(new pulumi.StackReference(serversStack, undefined, scope.opts));
+  const { outputs, consulVersion } = readServersStack(serversStack, scope.opts);
 
   // The other stack exports a new version only after all of its servers run it.
   const ready = pulumi
-    .all([outputs.consulVersion, outputs.serverNames])
+    .all([consulVersion, outputs.serverNames])
     .apply(([serverVersion, serverNames]): pulumi.Resource[] => {
       if (serverNames.length === 0) {
         throw createRunError(

@@ -1,5 +1,5 @@
 import type { State, StateResource } from "../../components/pulumi/decrypted-state";
-import { getClusterIdResourceName } from "../../lib/update/resource-names";
+import { clusterComponentType, getClusterIdResourceName, storedOutputsType } from "../../lib/update/resource-names";
 import { cloudKeys } from "../../settings/cloud";
 
 /** A `ConsulCluster` in a user's own Pulumi program. */
@@ -10,8 +10,10 @@ export interface ClusterComponent {
   readonly cloud: Readonly<Record<string, string>> | undefined;
 }
 
+/** Includes the secrets that the stack does not export (stacks/stored-outputs.ts). */
 export function getStackOutputs(state: State): Readonly<Record<string, unknown>> {
-  return state.find(({ type }) => type === "pulumi:pulumi:Stack")?.outputs ?? {};
+  const findOutputs = (resourceType: string) => state.find(({ type }) => type === resourceType)?.outputs;
+  return { ...findOutputs(storedOutputsType), ...findOutputs("pulumi:pulumi:Stack") };
 }
 
 /** Returns the ID that `pulumi up` recorded for a cluster. @param name the prefix of the cluster's resource names */
@@ -24,7 +26,7 @@ export function findClusterId(state: State, name: string): string | undefined {
 /** Returns the clusters sorted by name, because the state lists them in the order in which they became ready. */
 export function findClusterComponents(state: State): ClusterComponent[] {
   return state
-    .filter(({ type }) => type === "consul:index:ConsulCluster")
+    .filter(({ type }) => type === clusterComponentType)
     .map(({ urn, outputs = {} }) => ({
       name: urn.split("::").at(-1) ?? "",
       outputs,

@@ -9,6 +9,7 @@ import { Transport } from "../../lib/transport/transport";
 import { loadSettings, Settings } from "../../settings";
 import { createConsulStack } from "../../stacks/consul";
 import { withReadme } from "../../stacks/readme";
+import { selectExports } from "../../stacks/stored-outputs";
 import { withWarnings } from "../../stacks/warnings";
 import { readProject } from "../project/stack-file";
 import { createFakePodTransport, FakeCloud } from "./fake-cloud";
@@ -132,7 +133,8 @@ export async function runProgram(
     const settings = loadSettings();
     cloud ??= createHealthyCloud(settings);
     const createPods = (count: number) => providers.pods ?? createFakePodTransport(count, settings.version);
-    return withWarnings(withReadme(createConsulStack(settings, cloud, createPods)), settings);
+    const outputs = createConsulStack(settings, cloud, createPods);
+    return selectExports(withWarnings(withReadme(outputs, settings), settings), settings);
   };
 
   process.on("unhandledRejection", failures.report);

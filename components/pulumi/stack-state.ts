@@ -4,6 +4,7 @@ import { execFile } from "child_process";
 import { Struct } from "google-protobuf/google/protobuf/struct_pb";
 import { promisify } from "util";
 import { inferParents, StoredResource } from "../../lib/update/guards/state";
+import { parseState, State } from "./decrypted-state";
 import { getRun } from "./run";
 import { invokeEngine } from "./sdk";
 
@@ -20,8 +21,23 @@ function getQualifiedStackName(): string {
  * @throws if the CLI is not on PATH, or is not logged in to the stack's backend
  */
 export async function exportStack(): Promise<readonly StoredResource[]> {
+  const json = await runExport(getQualifiedStackName());
+
+  const { deployment } = JSON.parse(json) as { deployment?: { resources?: StoredResource[] } | null };
+  return deployment?.resources ?? [];
+}
+
+/**
+ * Returns the resources of another stack.
+ * @throws like `exportStack`, or if the secrets cannot be decrypted
+ */
+export async function exportDecryptedStack(stackName: string): Promise<State> {
+  return parseState(await runExport(stackName, "--show-secrets"));
+}
+
+async function runExport(stackName: string, ...flags: readonly string[]): Promise<string> {
   const { cli, signal } = getRun();
-  const args = ["stack", "export", "--stack", getQualifiedStackName(), "--non-interactive"];
+  const args = ["stack", "export", "--stack", stackName, "--non-interactive", ...flags];
   const { stdout } = await promisify(execFile)("pulumi", args, {
     cwd: cli.cwd,
     signal,
@@ -29,9 +45,7 @@ export async function exportStack(): Promise<readonly StoredResource[]> {
     timeout: timeoutMs,
     maxBuffer: Infinity,
   });
-
-  const { deployment } = JSON.parse(stdout) as { deployment?: { resources?: StoredResource[] } | null };
-  return deployment?.resources ?? [];
+  return stdout;
 }
 
 /**

@@ -6,6 +6,12 @@ import { serverStatefulSetName } from "../pod/pod";
 /** The prefix of all resource names, unless the cluster is a `ConsulCluster` with a name of its own. */
 export const defaultClusterName = "consul";
 
+export const clusterComponentType = "consul:index:ConsulCluster";
+
+/** The resource that has all outputs of a stack that exports no secrets. */
+export const storedOutputsType = "consul:index:StoredOutputs";
+export const storedOutputsName = `${defaultClusterName}-outputs`;
+
 /** The name of the Kubernetes provider. */
 export function getProviderName(cluster: string): string {
   return cluster === defaultClusterName ? "cluster" : `${cluster}-cluster`;

@@ -646,6 +646,10 @@ export interface ConsulClusterArgs {
    */
   serversStack?: string;
   /**
+   * Exports the keys and tokens to every stack that references this one. See docs/reference/outputs.md. Default: true.
+   */
+  exportSecrets?: boolean;
+  /**
    * The Consul client agents. Use `{}` to run them on Kubernetes with the defaults.
    */
   agents?: {
@@ -944,7 +948,7 @@ export interface ConsulClusterArgs {
      */
     name: string;
     /**
-     * Existing namespace in which to create the token Secret. Omit it for an application outside Kubernetes, and read the token from the `appTokens` output.
+     * Existing namespace in which to create the token Secret. Omit it for an application outside Kubernetes, whose token is in `appTokens`.
      */
     namespace?: string;
     /**

@@ -6,6 +6,7 @@ import { withRejectionHandlers } from "../../components/pulumi/error-reporting";
 import { failUpdateOnThrow } from "../../components/pulumi/failure";
 import { endRunOnInterrupt } from "../../components/pulumi/process";
 import { getRun } from "../../components/pulumi/run";
+import { clusterComponentType } from "../../lib/update/resource-names";
 import { parseSettings } from "../../settings";
 import { collectWarnings } from "../../settings/warnings";
 import { createConsulStack } from "../consul";
@@ -39,7 +40,7 @@ export class ConsulCluster extends pulumi.ComponentResource {
     transports: object = {},
   ) {
     const transformations = [...(opts.transformations ?? []), explainCreateFailures, keepComponentOutputs];
-    super("consul:index:ConsulCluster", name, {}, { ...opts, transformations });
+    super(clusterComponentType, name, {}, { ...opts, transformations });
 
     const outputs = failUpdateOnThrow(() => createChildren(this, name, args, transports));
 

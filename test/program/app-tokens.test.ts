@@ -116,6 +116,25 @@ describe("applications outside Kubernetes", () => {
     );
   });
 
+  it("take their token from their own stack's config if the Consul stack exports no secrets", async () => {
+    const run = await runFixture("prod", (config) => {
+      Object.assign(config, { "consul:apps": JSON.stringify([billing]), "consul:exportSecrets": "false" });
+    });
+    const runConsumer = (token?: string) =>
+      runProgram("prod", {}, new FixtureProviders(getOutputValues(run)), () => {
+        const consul = consulOutputs(new pulumi.StackReference("organization/consul/prod"));
+        return { last: appAccess(consul, "billing", token).apply(({ environment }) => environment.at(-1)) };
+      });
+
+    const { outputs } = await runConsumer("own token");
+
+    deepEqual(outputs.last, { value: { name: "SPRING_CLOUD_CONSUL_TOKEN", value: "own token" }, secret: true });
+    await rejects(
+      runConsumer(),
+      /has no output "appTokens"\. If it sets consul:exportSecrets to false, pass the value/,
+    );
+  });
+
   it("leave the token's Secret readable with appToken and tokenEnvironment", async () => {
     const stackOutputs = { outputsVersion: 1, apps: { orders: { secretName: "orders-token", key: "token" } } };
 

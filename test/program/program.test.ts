@@ -6,6 +6,7 @@ import { RegisteredResource } from "../../cli/offline/resource-recorder";
 import { stackConfig } from "../../cli/project/stack-file";
 import { createPlacementGuard } from "../../components/ecs/placement-guard";
 import { EcsServersSettings } from "../../settings";
+import { runInitStack } from "../../hack/generate/init-stack";
 import { secretOutputs } from "../../stacks/outputs";
 import { runCommittedStack } from "../support/program/committed-run";
 import { disableFeatures, editConfigBlock } from "../support/program/edit";
@@ -52,6 +53,13 @@ describe("the whole program", () => {
       }
     });
   }
+
+  it("exports no secret from the stack that `init` writes", async () => {
+    const { outputs } = await runInitStack();
+
+    const secrets = Object.entries(outputs).filter(([, { secret }]) => secret);
+    deepEqual(Object.fromEntries(secrets), {});
+  });
 
   it("exports a README for the Pulumi console that lists the servers and commands", async () => {
     const { readme } = (await runFixture("prod")).outputs;

@@ -28,6 +28,8 @@ export function renderStackFile(plan: Plan, role: NewStack["role"], serversStack
     `consul:environment: ${plan.environment}`,
     `consul:version: ${recommendedVersion}`,
     hasServers ? `consul:datacenter: ${quote(plan.datacenter)}` : `consul:serversStack: ${quote(serversStack)}`,
+    `# Keeps keys and tokens out of the stacks that reference this one (${formatPortableDocsPath("reference/outputs.md")}).`,
+    "consul:exportSecrets: false",
     ...(hasServers ? ["consul:servers:", ...indent(renderServers(plan, role))] : []),
     ...(hasAgents ? renderAgents(plan) : []),
     ...(hasServers ? [...renderBackups(plan), ...renderCertificates()] : []),

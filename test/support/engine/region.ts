@@ -217,6 +217,8 @@ function simulateCommand(region: Region, id: string, command: Command): CommandR
   if (script === "instance/upload.sh") return { output: fakeUploadKey() };
   if (script === "diagnostics/unused-version.sh") return { output: "" };
   if (script === "scripts/request.sh") return { output: fakeRequestOutput };
+  // The servers know every management token, so a rotation has none to install.
+  if (script === "scripts/management-token.sh" && first === "find") return { output: "valid\n" };
   const output = region.scriptOutputs?.[script];
   if (output !== undefined) return { output };
   if (script === "snapshots/cluster.sh") {

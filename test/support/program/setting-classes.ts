@@ -95,6 +95,7 @@ const ecsStack: Change = {
   imageRegistry: "registry.example.com/consul",
   imageDigest: `sha256:${"f".repeat(64)}`,
   registryCredentials: { username: "ci", password: "example", server: "registry.example.com" },
+  exportSecrets: false,
   logLevel: "warn",
   raftMultiplier: 2,
   telemetryRetention: "600s",

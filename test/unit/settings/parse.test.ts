@@ -192,6 +192,11 @@ describe("parseSettings", () => {
       },
       /consul:agents\.platform: "local" - must be kubernetes: local agents require local servers/,
     );
+    itRejects(
+      "local servers that export no secrets",
+      (s) => Object.assign(s, { servers: localAgents, agents: undefined, exportSecrets: false }),
+      /consul:exportSecrets: .*must be true for local servers/,
+    );
   });
 
   describe("Consul version", () => {
