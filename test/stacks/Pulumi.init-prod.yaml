@@ -6,6 +6,8 @@ config:
   consul:environment: prod
   consul:version: 2.1.1
   consul:datacenter: init-prod
+  # Keeps keys and tokens out of the stacks that reference this one (docs/reference/outputs.md).
+  consul:exportSecrets: false
   consul:servers:
     platform: ecs
     vpcId: vpc-bp1k7q2m9x4c8v5n3z6w1
