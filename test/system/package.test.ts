@@ -1,6 +1,7 @@
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { execFile, spawnSync } from "child_process";
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, renameSync, writeFileSync } from "fs";
+import { createRequire } from "module";
 import { delimiter, dirname, join, resolve } from "path";
 import ts from "typescript";
 import { promisify } from "util";
@@ -20,6 +21,7 @@ import { runCommittedStack } from "../support/program/committed-run";
 import { findDeadLinks } from "../support/docs/links";
 import { Project, requirePulumi } from "../support/engine/project";
 import { fakePulumi } from "../support/fakes/pulumi";
+import { copyTrackedFiles } from "../support/project/package";
 import { collectHints } from "../support/cli/hints";
 import { itInFullRun } from "../support/runner/scope";
 import { useTempDir } from "../support/runner/temp-dir";
@@ -85,6 +87,38 @@ describe("the package", function () {
       entries.flat().filter(({ current, wanted }) => current !== wanted),
       [],
     );
+  });
+
+  it("can be imported by an ES module", async () => {
+    const script = `import { ConsulCluster } from "consul-alicloud";
+import { appAccess, consulOutputs, tokenEnvironment } from "consul-alicloud/outputs";
+console.log([ConsulCluster, appAccess, consulOutputs, tokenEnvironment].map(({ name }) => name).join());`;
+
+    const output = await run(project, "node", "--input-type=module", "--eval", script);
+    equal(output.trim(), "ConsulCluster,appAccess,consulOutputs,tokenEnvironment");
+  });
+
+  it("resolves each path as it would without `exports`", () => {
+    const root = realpathSync(join(project, "node_modules/consul-alicloud"));
+    const files = readdirSync(root, { recursive: true, encoding: "utf8" });
+    const paths = files
+      .filter((file) => /\.(js|json|yaml|md)$/.test(file) && !file.startsWith("node_modules/"))
+      .flatMap((file) => (/^dist\/.*\.js$/.test(file) ? [file, file.replace(/\.js$/, "")] : [file]));
+    const directories = ["", "outputs", "package", "dist", "dist/policy", "dist/settings", "dist/stacks/component"];
+
+    const { resolve: resolveInProject } = createRequire(join(project, "index.js"));
+    for (const path of [...paths, ...directories]) {
+      equal(resolveInProject(join("consul-alicloud", path)), resolveInProject(join(root, path)));
+    }
+  });
+
+  it("builds the reader with `npm pack ./reader` in a fresh clone", async () => {
+    const clone = join(directory, "clone");
+    copyTrackedFiles(clone);
+
+    const name = (await run(clone, "npm", "pack", "--silent", "./reader")).trim();
+
+    match(await run(clone, "tar", "-tzf", name), /^package\/dist\/stacks\/outputs\.js$/m);
   });
 
   it("gives the controller the same files as a clone does", async () => {
