@@ -1,4 +1,4 @@
-import { deepEqual, equal, ok } from "assert/strict";
+import { deepEqual, equal, match, ok } from "assert/strict";
 import { existsSync, readdirSync } from "fs";
 import { join } from "path";
 import { parse } from "yaml";
@@ -39,6 +39,10 @@ describe("the manual", () => {
   it("yields commands from shell blocks, continued lines and inline code", () => {
     const text = "Do `npm run x`, or `x`:\n\n  ```sh\n  a \\\n    -b\n  c |\n  d\n  ```\n\n```yaml\n`npm start`\n```\n";
     deepEqual(extractCommands(text), ["a -b", "c | d", "npm run x"]);
+  });
+
+  it("names the flags that blank outputs in docs/reference/pulumi-flags.md", () => {
+    match(read("docs/reference/pulumi-flags.md"), /`up --target` and `--continue-on-error` can blank .*outputs/);
   });
 
   it("lists exactly the stack outputs in docs/reference/outputs.md, and marks the secret ones", () => {
