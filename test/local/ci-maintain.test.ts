@@ -2,7 +2,7 @@ import { deepEqual, equal, match, ok } from "assert/strict";
 import { execFileSync, spawnSync } from "child_process";
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "fs";
 import { delimiter, join } from "path";
-import { scheduledUpdateMessage, versionKeys } from "../../cli/commands/due/history";
+import { scheduledUpdateMessage, versionKeys } from "../../cli/pipeline/history";
 import { programDir } from "../../cli/project/paths";
 import { readConfigWithoutAddOns } from "../support/program/edit";
 import { listVersionWarnings } from "../../lib/consul/versions/advisories";

@@ -8,7 +8,7 @@ import { runFixture } from "../../cli/offline/fixtures";
 import { ProgramRun, runProgram } from "../../cli/offline/run-program";
 import { createPlaceholder } from "../../cli/project/placeholder";
 import { listKnownSecrets } from "../../cli/redaction/known-secrets";
-import { redactLines } from "../../cli/redaction/redact";
+import { redactLines } from "../../lib/util/redact";
 import { decompressUserData } from "../../lib/instance/boothook";
 import { pinnedVersion } from "../../lib/consul/versions/releases";
 import { buildPluginSchema } from "../../plugin/schema";

@@ -6,7 +6,7 @@ import { formatCompactTimestamp } from "../../../lib/util/timestamp";
 import { Deployment, openServersDeployment } from "../../deployment/deployment";
 import { showProgress } from "../../framework/output";
 import { listKnownSecrets } from "../../redaction/known-secrets";
-import { redact } from "../../redaction/redact";
+import { redact } from "../../../lib/util/redact";
 import { collectDebugBundle, DebugBundle } from "./collect";
 
 export interface Bundle {

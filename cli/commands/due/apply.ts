@@ -8,7 +8,7 @@ import { Job, runJob, runTool, ToolResult } from "../../pipeline/job";
 import { listPulumiOptions, LivePreview, runLivePreview } from "../../pipeline/pulumi";
 import { withDeployedCommit } from "./deployed-commit";
 import { findChangedSettings } from "./deployed-settings";
-import { readUpdates, scheduledUpdateMessage } from "./history";
+import { readUpdates, scheduledUpdateMessage } from "../../pipeline/history";
 import { DueReport } from "./report";
 
 /** Matches the URNs of the server certificates. Their provider replaces one when it is due. */

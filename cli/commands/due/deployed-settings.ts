@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from "util";
 import { Job, runTool } from "../../pipeline/job";
-import { ConfigValues, listHistoryArgs, parseUpdates, Update, versionKeys } from "./history";
+import { ConfigValues, listHistoryArgs, parseUpdates, Update, versionKeys } from "../../pipeline/history";
 
 /**
  * Compares the settings of the last update with those of its commit. They differ if someone deployed without

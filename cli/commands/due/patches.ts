@@ -6,7 +6,7 @@ import { join } from "path";
 import { isNewer } from "../../../lib/consul/versions/releases";
 import type { Settings } from "../../../settings";
 import { runPulumi } from "../../deployment/stack";
-import type { Update } from "./history";
+import type { Update } from "../../pipeline/history";
 
 export interface PatchContext {
   /** The stack's name, without its organization and project. */

@@ -5,7 +5,7 @@ import type { Stack } from "../../deployment/stack";
 import type { Report } from "../../report/define-report";
 import { fail } from "../../report/finding";
 import { DueItem, isPatchUpgrade, listDueItems, MaintenanceOutputs } from "./due-items";
-import { findLastDeployment, hasOnlyFailedRenewals, readUpdates, Update, versionKeys } from "./history";
+import { findLastDeployment, hasOnlyFailedRenewals, readUpdates, Update, versionKeys } from "../../pipeline/history";
 import { listImageWarnings } from "./image-age";
 import { findNextOpening, isWindowOpen } from "./maintenance-window";
 import { findPatchBlocker, PatchContext } from "./patches";

@@ -8,7 +8,7 @@ import type { Servers } from "../../deployment/servers/servers";
 import type { Streams } from "../../framework/command";
 import { showProgress } from "../../framework/output";
 import { listKnownSecrets } from "../../redaction/known-secrets";
-import { redactLines } from "../../redaction/redact";
+import { redactLines } from "../../../lib/util/redact";
 import { defaultLines, maxLines } from "./options";
 
 export interface LogsOptions {

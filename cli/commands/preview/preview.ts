@@ -13,7 +13,7 @@ import type { RegisteredResource } from "../../offline/resource-recorder";
 import { projectDir } from "../../project/paths";
 import { readStackFile } from "../../project/stack-file";
 import { listSecretSettings } from "../../redaction/known-secrets";
-import { listSecretForms } from "../../redaction/redact";
+import { listSecretForms } from "../../../lib/util/redact";
 import { formatUnresolvedSettings, formatYaml, Preview, PreviewResource, ResourceDiff } from "./format";
 import { formatGoldenFile, readGoldenFile } from "./golden-files";
 import { findUserProgram, runUserProgram } from "../../offline/user-program";

@@ -1,6 +1,6 @@
 import { deepEqual, equal, ok } from "assert/strict";
 import { randomBytes, randomUUID } from "crypto";
-import { redact, redactLines } from "../../../../cli/redaction/redact";
+import { redact, redactLines } from "../../../../lib/util/redact";
 import { generatePrivateKey } from "../../../../cli/local-cluster/certificates";
 
 describe("redacting a debug bundle", () => {

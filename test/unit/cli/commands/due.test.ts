@@ -4,7 +4,7 @@ import { chmodSync, cpSync, readFileSync, rmSync, writeFileSync } from "fs";
 import { delimiter, join } from "path";
 import { parse } from "yaml";
 import { listDueItems, MaintenanceOutputs } from "../../../../cli/commands/due/due-items";
-import { findLastDeployment, parseUpdates } from "../../../../cli/commands/due/history";
+import { findLastDeployment, parseUpdates } from "../../../../cli/pipeline/history";
 import { listImageWarnings } from "../../../../cli/commands/due/image-age";
 import { findNextOpening, isWindowOpen } from "../../../../cli/commands/due/maintenance-window";
 import { findStacksWithOpenWindow } from "../../../../cli/commands/due/open-windows";

@@ -1,7 +1,7 @@
 // Pulumi's history is the record of what was deployed: docs/contributing/assumptions/pulumi.md#update-history.
 
 import { isDeepStrictEqual } from "util";
-import { runPulumi } from "../../deployment/stack";
+import { runPulumi } from "../deployment/stack";
 
 /** Values by full key, as `pulumi config --json` prints them. A secret has a value only with --show-secrets. */
 export type ConfigValues = Readonly<
