@@ -5,6 +5,7 @@ import { defaultControllerImage } from "../lib/controller/files";
 import { formatCommand, formatDocsPath } from "../lib/util/hints";
 import { defaultCacheImage } from "../lib/node-cache/config";
 import { collectExtraConfigWarnings } from "./extra-config-warnings";
+import { collectGateWarnings } from "./gate-warnings";
 import { isWidePublicCidr } from "../lib/util/ip";
 import { formatImageMirrorHint, formatReleaseMirrorHint, MirrorUser } from "./mirror-hint";
 import type { Settings } from "./schema";
@@ -62,14 +63,7 @@ export function collectWarnings(
     );
   }
 
-  const { allowDeletion = [] } = settings.gate;
-  if (allowDeletion.length > 0) {
-    warnings.push(
-      `consul:gate.allowDeletion ${allowDeletion.join(", ")} turns off a check that prevents an outage or data loss. Remove it once the update that needs it has succeeded`,
-    );
-  }
-
-  warnings.push(...collectProductionWarnings(settings));
+  warnings.push(...collectGateWarnings(settings.gate), ...collectProductionWarnings(settings));
   return [...warnings, ...collectCidrWarnings(settings), ...collectEncryptionWarnings(settings)];
 }
 

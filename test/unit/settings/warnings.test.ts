@@ -122,3 +122,16 @@ describe("warnings for a prod stack", () => {
     deepEqual([listMissing("staging", bare), listMissing("prod-agents", bare)], [[], []]);
   });
 });
+
+describe("the warnings about consul:gate", () => {
+  it("name each protection that is turned off", () => {
+    const gate = { allowDeletion: ["namespace", "app-tokens"], skip: ["consul-server-1"], ignoreMissingTokens: true };
+    const settings = parseSettings({ ...decodeSettings(stackConfig("dev"), "consul"), gate, backups: undefined });
+    const warnings = collectWarnings(settings).filter((warning) => warning.startsWith("consul:gate."));
+
+    match(
+      warnings.join("\n"),
+      /namespace .* deletes all of the stack's pods.*\n.*app-tokens .* revoke .*\n.*skip consul-server-1 .*\n.*enforce ACLs/,
+    );
+  });
+});
