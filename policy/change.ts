@@ -14,4 +14,14 @@ export interface Change {
   readonly changedProperties: readonly string[];
   /** The kind of stateful resource that the change destroys, if any. */
   readonly destroys?: StatefulKind;
+  /** Set if an instance gets another image. Pulumi shows that as an update. */
+  readonly replacesSystemDisk?: true;
+}
+
+/** Whether the change deletes the ACL token of an application or an add-on. Such a token counts as a key. */
+export function isTokenRemoval({ urn, op }: Change): boolean {
+  const [, , qualifiedType = ""] = urn.split("::");
+  return (
+    op === "delete" && qualifiedType.endsWith("consul:index:AccessTokens$random:index/randomPassword:RandomPassword")
+  );
 }

@@ -1,8 +1,11 @@
 import { readFileSync, writeFileSync } from "fs";
 import { parseArgs } from "util";
 import { Change, Operation, operationsBySeverity, StatefulKind } from "./change";
-import { countDeletions, extractContentsDiff } from "./contents";
-import { Effect, listEffects } from "./effects";
+import { readCommit } from "./commit";
+import { extractContentsDiff } from "./contents";
+import { listWarnings, redactMessages } from "./diagnostics";
+import { listEffects } from "./effects";
+import { formatReport } from "./report";
 
 const usage = `node --require sucrase/register/ts policy/check-preview.ts FILE --stack NAME [--allow] [--comment FILE]
 
@@ -25,6 +28,12 @@ interface Step {
   readonly urn: string;
   readonly diffReasons?: readonly string[] | null;
   readonly replaceReasons?: readonly string[] | null;
+  readonly oldState?: State;
+  readonly newState?: State;
+}
+
+interface State {
+  readonly inputs?: { readonly imageId?: unknown };
 }
 
 /** Resource types whose data or identity is lost if they are recreated. */
@@ -62,10 +71,6 @@ const stateOnlySteps = [
   "discard-replaced",
   "remove-pending-replace",
 ];
-
-/** GitHub limits a comment to 65,536 characters. */
-const maxReportLength = 60_000;
-const maxDiffLength = 30_000;
 
 function getSeverity(op: Operation): number {
   return operationsBySeverity.indexOf(op);
@@ -107,118 +112,18 @@ function mergeStep(step: Step, previous: Change | undefined): Change {
   ]);
   const change = { urn: step.urn, type, name: nameParts.join("::"), op, changedProperties: [...properties] };
 
+  if (op === "update" && type === "alicloud:ecs/instance:Instance" && changesImage(step)) {
+    return { ...change, replacesSystemDisk: true };
+  }
+
   const isDestructive = getSeverity(op) >= getSeverity("delete");
   const statefulKind = statefulTypes.find(([pattern]) => pattern.test(type))?.[1];
   return isDestructive && statefulKind ? { ...change, destroys: statefulKind } : change;
 }
 
-/**
- * Formats the pull request comment as Markdown.
- * @param allowed whether destructive changes are approved
- * @param contentsDiff the changes to the data in Consul
- */
-export function formatReport(
-  stack: string,
-  changes: readonly Change[],
-  allowed: boolean,
-  contentsDiff = "",
-  effects: readonly Effect[] = [],
-): string {
-  const destructive = changes.filter(({ destroys }) => destroys !== undefined);
-  const others = changes.filter(({ destroys }) => destroys === undefined);
-
-  return formatComment(stack, [
-    ...(changes.length > 0 ? formatEffects(effects) : []),
-    formatDeletionWarning(contentsDiff) + formatVerdict(destructive.length, allowed, contentsDiff !== ""),
-    "",
-    ...formatTable([...destructive, ...others]),
-    "",
-    ...formatDiff(contentsDiff),
-  ]);
-}
-
-/**
- * The comment for a preview that did not finish. Its errors may quote values, so they stay in the job's log.
- * @param undeployedStack a stack that this one reads, if the preview failed because it is not deployed
- */
-export function formatFailureReport(
-  stack: string,
-  changes: readonly Change[],
-  violatedPolicies: readonly string[],
-  undeployedStack?: string,
-): string {
-  const reason =
-    undeployedStack === undefined
-      ? "The job's log has the reason."
-      : `This stack reads \`${undeployedStack}\`, which is not deployed. Run \`pulumi up -s ${undeployedStack}\` first.`;
-
-  return formatComment(stack, [
-    `**The preview failed, so not all changes are known.** ${reason}`,
-    "",
-    ...violatedPolicies.flatMap((name) => [`Violates the policy \`${name}\`.`, ""]),
-    ...(changes.length > 0 ? [...formatTable(changes), ""] : []),
-  ]);
-}
-
-function formatComment(stack: string, lines: readonly string[]): string {
-  const text = [formatMarker(stack), `### Preview of ${stack}`, "", ...lines].join("\n");
-
-  if (text.length <= maxReportLength) return text;
-  return `${text.slice(0, maxReportLength)}\n\n... truncated; see the job log for the rest.\n`;
-}
-
-/** The first line of the comment. A later run uses it to find and update the comment. */
-export function formatMarker(stack: string): string {
-  return `<!-- consul preview of ${stack} -->`;
-}
-
-function formatEffects(effects: readonly Effect[]): string[] {
-  const lines = effects.map(({ subject, effect }) => `- **${escapeMarkdown(subject)}:** ${escapeMarkdown(effect)}`);
-  return lines.length > 0 ? [...lines, ""] : [];
-}
-
-function escapeMarkdown(text: string): string {
-  return text.replace(/([|\\`*_<>[\]])/g, "\\$1");
-}
-
-function formatDeletionWarning(contentsDiff: string): string {
-  const count = countDeletions(contentsDiff);
-  if (count === 0) return "";
-
-  const items = count === 1 ? "key, config entry, query or service" : "keys, config entries, queries or services";
-  return `**This deletes ${count} ${items} from Consul.** `;
-}
-
-function formatVerdict(destructiveCount: number, allowed: boolean, hasContentsDiff: boolean): string {
-  if (destructiveCount === 0) {
-    // Next to a contents diff, "key" would be read as a KV key.
-    return `No server, disk or ${hasContentsDiff ? "credential" : "key"} is replaced or deleted.`;
-  }
-
-  const approval = allowed
-    ? "Approved by the `allow-replacement` label."
-    : "If this is intended, add the `allow-replacement` label.";
-  return `**${destructiveCount} of these changes would replace or delete a server, disk, key or backup.** ${approval}`;
-}
-
-function formatTable(changes: readonly Change[]): string[] {
-  if (changes.length === 0) return ["No resource changes."];
-
-  const rows = changes.map(({ op, name, type, changedProperties, destroys }) => {
-    const operation = destroys ? `**${op}: destroys a ${destroys}**` : op;
-    return `| ${operation} | ${escapeMarkdown(name)} | ${escapeMarkdown(type)} | ${escapeMarkdown(changedProperties.join(", "))} |`;
-  });
-  return ["| Operation | Resource | Type | Changed properties |", "| --- | --- | --- | --- |", ...rows];
-}
-
-/** Wraps the diff in a code fence that is longer than any run of backticks inside it. */
-function formatDiff(diff: string): string[] {
-  if (diff === "") return [];
-
-  const excerpt = diff.length > maxDiffLength ? `${diff.slice(0, maxDiffLength)}\n... truncated` : diff;
-  const backtickRuns = [...excerpt.matchAll(/`+/g)].map(([run]) => run.length);
-  const fence = "`".repeat(Math.max(2, ...backtickRuns) + 1);
-  return ["Changes to Consul contents:", "", `${fence}diff`, excerpt.replace(/^ {4}/gm, ""), fence, ""];
+/** A provider need not name the properties that differ. If it does, it also sees drift. */
+function changesImage({ diffReasons, oldState, newState }: Step): boolean {
+  return (diffReasons ?? []).includes("imageId") || oldState?.inputs?.imageId !== newState?.inputs?.imageId;
 }
 
 /** @returns the exit code */
@@ -244,8 +149,16 @@ export function main(args: string[], writeOutput: (text: string) => void, writeE
 
     const digest: unknown = JSON.parse(readFileSync(file, "utf8"));
     const changes = parseChanges(digest);
-    const effects = listEffects(digest, changes);
-    const report = formatReport(values.stack, changes, values.allow ?? false, extractContentsDiff(digest), effects);
+    const report = formatReport({
+      stack: values.stack,
+      commit: readCommit(process.cwd(), process.env),
+      changes,
+      effects: listEffects(digest, changes),
+      contentsDiff: extractContentsDiff(digest),
+      warnings: redactMessages(listWarnings(digest), []),
+      // The pipelines that call this script pass --allow only for this label.
+      approval: { label: "allow-replacement", approved: values.allow ?? false },
+    });
     writeOutput(report);
     if (values.comment !== undefined) writeFileSync(values.comment, report);
 

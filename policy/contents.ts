@@ -5,11 +5,16 @@ interface PreviewDigest {
 
 const contentsMessage = /^\S*contents\S*: (\d+ (added|changed|removed)|no changes|check these files)/;
 
+/** Whether a message, without its severity, is a part of the diff. */
+export function isContentsMessage(message: string): boolean {
+  return contentsMessage.test(message);
+}
+
 /** The masked diff and the warnings that a preview reports for the contents folders. Empty if there are none. */
 export function extractContentsDiff(digest: unknown): string {
   const { diagnostics } = digest as PreviewDigest;
   const messages = (diagnostics ?? []).map(({ message }) => message.replace(/^(info|warning): /, "").trimEnd());
-  return messages.filter((message) => contentsMessage.test(message)).join("\n");
+  return messages.filter(isContentsMessage).join("\n");
 }
 
 /** Counts deletions in the result of `extractContentsDiff`. Values are indented there, so none matches as a summary. */

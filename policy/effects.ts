@@ -37,6 +37,7 @@ const workloads = [
   { subject: "Server pods", component: "KubernetesServers", restart: "will restart, one at a time" },
   { subject: "Agents", component: "KubernetesAgents", restart: "will restart on every node" },
   { subject: "Cache pods", component: "NodeCache", restart: "will be replaced on every node" },
+  { subject: "Controller", component: "Controller", restart: "will restart" },
 ] as const;
 
 type Workload = (typeof workloads)[number];
@@ -46,7 +47,7 @@ export function listEffects(digest: unknown, changes: readonly Change[]): Effect
   const { steps, diagnostics } = digest as PreviewDigest;
   const messages = (diagnostics ?? []).map(({ message }) => message);
 
-  const [serverPods = [], agents = [], cachePods = []] = workloads.map((workload) => {
+  const [serverPods = [], agents = [], ...others] = workloads.map((workload) => {
     const effect = describeWorkload(workload, changes, steps ?? []);
     return effect === undefined ? [] : [{ subject: workload.subject, effect }];
   });
@@ -54,7 +55,7 @@ export function listEffects(digest: unknown, changes: readonly Change[]): Effect
 
   const orUnaffected = (subject: string, effects: Effect[]) =>
     effects.length > 0 ? effects : [{ subject, effect: "none will stop, restart or reload" }];
-  return [...orUnaffected("Servers", servers), ...orUnaffected("Agents", agents), ...cachePods];
+  return [...orUnaffected("Servers", servers), ...orUnaffected("Agents", agents), ...others.flat()];
 }
 
 /** Servers with the same effect share a line. */
@@ -90,7 +91,7 @@ function describeWorkload(
   steps: readonly Step[],
 ): string | undefined {
   const own = changes.filter(({ urn }) => urn.includes(`consul:index:${component}$`));
-  const controller = own.find(({ type }) => /:(StatefulSet|DaemonSet)$/.test(type));
+  const controller = own.find(({ type }) => /:(StatefulSet|DaemonSet|Deployment)$/.test(type));
   const reloads = own.some(({ type, op }) => type === "kubernetes:core/v1:Secret" && op === "update");
   const reload = reloads ? "will reload, without a restart" : undefined;
 

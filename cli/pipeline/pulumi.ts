@@ -2,11 +2,13 @@ import { join, relative } from "path";
 import type { Change } from "../../policy/change";
 import { parseChanges } from "../../policy/check-preview";
 import { extractContentsDiff } from "../../policy/contents";
+import { listErrors, listPolicyViolations, listWarnings } from "../../policy/diagnostics";
 import { Effect, listEffects } from "../../policy/effects";
 import { rules } from "../../policy/rules";
 import { showProgress } from "../framework/output";
 import { findPolicyPack } from "../project/packages";
 import { programDir } from "../project/paths";
+import { hasProjectFile, listStackNames, readStackFile } from "../project/stack-file";
 import { Job, runTool } from "./job";
 
 export interface LivePreview {
@@ -16,6 +18,10 @@ export interface LivePreview {
   readonly effects: readonly Effect[];
   readonly contentsDiff: string;
   readonly violatedPolicies: readonly string[];
+  /** These and the errors are not redacted yet. */
+  readonly warnings: readonly string[];
+  /** Why this project rejects the change. The errors of other programs are only in the log. */
+  readonly errors: readonly string[];
   /** A stack that this one reads, if the preview failed because it is not deployed. */
   readonly undeployedStack?: string | undefined;
 }
@@ -30,14 +36,15 @@ export function listPulumiOptions({ directory }: Job, stack: string): string[] {
 }
 
 /** Runs `pulumi preview`. If that fails, the reason is written to stderr. */
-export async function runLivePreview(job: Job, options: readonly string[]): Promise<LivePreview> {
+export async function runLivePreview(job: Job, stack: string, options: readonly string[]): Promise<LivePreview> {
   showProgress("running `pulumi preview` with the policy pack");
   const { status, stdout, stderr } = await runTool(job, ["pulumi", "preview", ...options, "--json"], { quiet: true });
   process.stderr.write(stderr);
 
   // Pulumi prints no digest if it cannot open the stack.
   if (status !== 0 && !stdout.startsWith("{")) {
-    return { succeeded: false, changes: [], effects: [], contentsDiff: "", violatedPolicies: [] };
+    const errors = listFileErrors(job, stack);
+    return { succeeded: false, changes: [], effects: [], contentsDiff: "", violatedPolicies: [], warnings: [], errors };
   }
 
   const digest = JSON.parse(stdout) as { diagnostics?: { severity: string; message: string }[] };
@@ -46,20 +53,41 @@ export async function runLivePreview(job: Job, options: readonly string[]): Prom
   }
 
   const contentsDiff = extractContentsDiff(digest);
+  const warnings = listWarnings(digest);
   if (status === 0) {
     const changes = parseChanges(digest);
-    return { succeeded: true, changes, effects: listEffects(digest, changes), contentsDiff, violatedPolicies: [] };
+    const effects = listEffects(digest, changes);
+    return { succeeded: true, changes, effects, contentsDiff, violatedPolicies: [], warnings, errors: [] };
   }
 
   const undeployedStack = findUndeployedStack((digest.diagnostics ?? []).map(({ message }) => message).join("\n"));
+  const violations = undeployedStack === undefined ? await findPolicyViolations(job, options) : [];
   return {
     succeeded: false,
     changes: parseChanges({ steps: [], ...digest }),
     effects: [],
     contentsDiff,
-    violatedPolicies: undeployedStack === undefined ? await findViolatedPolicies(job, options) : [],
+    violatedPolicies: rules.map(({ name }) => name).filter((name) => violations.some((line) => line.startsWith(name))),
+    warnings,
+    errors: [...listErrors(digest), ...violations],
     undeployedStack,
   };
+}
+
+/** Pulumi's own message does not name the file. */
+function listFileErrors({ directory }: Job, reference: string): string[] {
+  const stack = reference.replace(/^.*\//, "");
+  try {
+    if (hasProjectFile(directory) && listStackNames(directory).includes(stack)) readStackFile(stack, directory);
+    return [];
+  } catch (error) {
+    // After a colon, the parser may quote the file, and so a secret.
+    const message = (error as Error).message.replace(
+      /(\b(?:alias\)|characters|stream|tag)): .*?(?= at line \d|$)/,
+      "$1",
+    );
+    return [`${message}. Pulumi cannot read the file until you correct this`];
+  }
 }
 
 /** Recognizes the error of stacks/outputs.ts, and Pulumi's own for a stack that does not exist. */
@@ -69,9 +97,7 @@ function findUndeployedStack(messages: string): string | undefined {
 }
 
 /** `--json` omits policy violations, so this takes a second preview. */
-async function findViolatedPolicies(job: Job, options: readonly string[]): Promise<string[]> {
+async function findPolicyViolations(job: Job, options: readonly string[]): Promise<string[]> {
   const { stdout } = await runTool(job, ["pulumi", "preview", ...options]);
-  const violations = stdout.split("\n").filter((line) => line.includes("[mandatory]"));
-
-  return rules.map(({ name }) => name).filter((name) => violations.some((line) => line.includes(name)));
+  return listPolicyViolations(stdout);
 }

@@ -5,8 +5,8 @@ import { stringify } from "yaml";
 import { parseState } from "../../components/pulumi/decrypted-state";
 import { programDir } from "../../cli/project/paths";
 import { formatTokenUuid } from "../../lib/consul/config/secrets";
-import { formatReport } from "../../policy/check-preview";
 import { extractContentsDiff } from "../../policy/contents";
+import { formatReport } from "../../policy/report";
 import { testedVersion } from "../support/runner/consul-binary";
 import { useContentsCluster } from "../support/local/contents-cluster";
 import { checkOutOrSkip, Project, requirePulumi } from "../support/engine/project";
@@ -61,7 +61,7 @@ describe("contents with the real engine", function () {
     async function previewComment(): Promise<string> {
       await project.run("pulumi preview -s one --json --non-interactive >preview.json");
       const json = readFileSync(join(project.workDir, "preview.json"), "utf8");
-      return formatReport("one", [], false, extractContentsDiff(JSON.parse(json)));
+      return formatReport({ stack: "one", changes: [], contentsDiff: extractContentsDiff(JSON.parse(json)) });
     }
 
     beforeEach(async () => {

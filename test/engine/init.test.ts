@@ -113,6 +113,7 @@ describe("init, with the Pulumi CLI", function () {
     const { status, text } = await project.run(`${cli} preview prod --live`);
 
     match(text, /The preview failed[^]*Violates the policy `protected-in-prod`/);
+    match(text, /^- `+ ?protected-in-prod \(\S+ consul-consul-1\) .*protect/m);
     match(text, /consul:alerts is not set/);
     equal(status, 1);
   });

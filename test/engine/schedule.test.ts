@@ -51,14 +51,14 @@ describe("the pipelines' commands, with the Pulumi CLI", function () {
     match(firstUpdate, /warnings *: \[\n.*consul:version .* lacks the fixes[^]{0,600}\nResources:/);
   });
 
-  it("lead the comment with the effect on servers and agents", async () => {
+  it("tell the effect on servers and agents", async () => {
     project.editConfig((config) => {
       Object.assign(config["consul:servers"] as object, { instanceType: "ecs.g7.xlarge" });
       Object.assign(config["consul:agents"] as object, { priorityClassName: "high" });
     });
     const comment = await project.expectSuccess(`${cli} preview prod --live`);
 
-    match(comment, /prod\n\n- \*\*consul-1, consul-2, consul-3:\*\* the instance will stop and start \(instanceType/);
+    match(comment, /does\n\n- \*\*consul-1, consul-2, consul-3:\*\* the instance will stop and start \(instanceType/);
     match(comment, /stop and start .* one at a time, behind the quorum gate/);
     match(comment, /^- \*\*Agents:\*\* will restart on every node$/m);
   });

@@ -1,8 +1,8 @@
 import { isDeepStrictEqual } from "util";
 import { packaged } from "../../../lib/util/hints";
 import type { Change } from "../../../policy/change";
-import { formatReport } from "../../../policy/check-preview";
 import type { Effect } from "../../../policy/effects";
+import { formatReport } from "../../../policy/report";
 import { showProgress } from "../../framework/output";
 import { Job, runJob, runTool, ToolResult } from "../../pipeline/job";
 import { listPulumiOptions, LivePreview, runLivePreview } from "../../pipeline/pulumi";
@@ -90,7 +90,7 @@ async function checkSettings(job: Job, { json: { stack }, project }: DueReport):
  */
 async function checkResources(job: Job, report: DueReport, options: readonly string[]): Promise<void> {
   const { stack } = report.json;
-  const { changes, effects } = await preview(job, [...options, "--exclude", serverCertificates]);
+  const { changes, effects } = await preview(job, stack, [...options, "--exclude", serverCertificates]);
 
   const isExpected = (change: Change) => isBookkeeping(change) || (report.isRetry && finishesRenewal(change, effects));
   const names = changes.filter((change) => !isExpected(change)).map(({ name }) => name);
@@ -126,17 +126,17 @@ function describeResume(stack: string): string {
   return `Nothing was changed. Merge what should stay, and run \`pulumi up -s ${stack}\` or the deploy job`;
 }
 
-async function preview(job: Job, options: readonly string[]): Promise<LivePreview> {
-  const result = await runLivePreview(job, options);
+async function preview(job: Job, stack: string, options: readonly string[]): Promise<LivePreview> {
+  const result = await runLivePreview(job, stack, options);
   if (!result.succeeded) throw new Error("the preview failed. See the errors above");
   return result;
 }
 
 async function update(job: Job, { json: { stack, config }, lastUpdate }: DueReport): Promise<void> {
   const options = listOptions(job, stack, config);
-  const { changes, effects, contentsDiff } = await preview(job, options);
+  const { changes, effects, contentsDiff } = await preview(job, stack, options);
 
-  showProgress(formatReport(stack, changes, false, contentsDiff, effects));
+  showProgress(formatReport({ stack, changes, effects, contentsDiff }));
   if (changes.some(({ destroys }) => destroys !== undefined)) {
     throw new Error("an unattended update never destroys a server, disk, key or backup. Deploy this branch instead");
   }

@@ -35,6 +35,7 @@ export const previewCommand = defineCommand(
       .addOption(new Option("--live", "compare with the deployed stack, using your credentials").conflicts("full"))
       .option("--comment", "with --live, in a pipeline: post the result on the pull request")
       .option("--allow-replacement", "with --live: act as if the pull request had the label allow-replacement")
+      .option("--allow-token-removal", "with --live: act as if the pull request had the label allow-token-removal")
       .option("--json", "print JSON")
       .addHelpText("after", examples),
 
@@ -47,6 +48,7 @@ export const previewCommand = defineCommand(
     if (options.comment ?? options.allowReplacement) {
       throw new UsageError("--comment and --allow-replacement need --live");
     }
+    if (options.allowTokenRemoval) throw new UsageError("--allow-token-removal needs --live");
 
     // A fully qualified name, org/project/stack, has the same stack file as its last part.
     const stack = reference.replace(/^.*\//, "");

@@ -6,8 +6,9 @@ import { AddressInfo } from "net";
 import { join } from "path";
 import { text as readText } from "stream/consumers";
 import { programDir } from "../../../cli/project/paths";
-import { formatMarker, formatReport, main, parseChanges } from "../../../policy/check-preview";
+import { main, parseChanges } from "../../../policy/check-preview";
 import { detectCommentApi, upsertComment } from "../../../policy/comment";
+import { formatMarker } from "../../../policy/report";
 import { useTempDir } from "../../support/runner/temp-dir";
 
 const createUrn = (type: string, name: string) => `urn:pulumi:prod::consul::consul:index:EcsServers$${type}::${name}`;
@@ -17,7 +18,7 @@ const disk = createUrn("alicloud:ecs/ecsDisk:EcsDisk", "consul-consul-1-data");
 const caKey = createUrn("tls:index/privateKey:PrivateKey", "consul-trust-ca-key-1");
 const securityRule = createUrn("alicloud:ecs/securityGroupRule:SecurityGroupRule", "consul-rpc-10.16.0.0-16");
 
-/** Returns a step in the engine's format. The check ignores the old and new state. */
+/** Returns a step in the engine's format. */
 const createStep = (op: string, urn: string, replaceReasons?: string[], diffReasons?: string[]) => ({
   op,
   urn,
@@ -204,13 +205,12 @@ describe("policy/check-preview.ts", () => {
     match(runCheck("", "--help").stdout, /^node --require/);
   });
 
-  it("escapes markup in resource names and truncates the report to GitHub's comment limit", () => {
-    const [change] = parseChanges(createDigest(createStep("update", createUrn("a:b/c:D", "x|y](javascript:z)<img>"))));
-    ok(change);
-    const manyChanges = Array.from({ length: 2000 }, () => change);
+  it("shows warnings, and advises only the label that --allow stands for", () => {
+    const token = "urn:pulumi:prod::consul::consul:index:AccessTokens$random:index/randomPassword:RandomPassword::a";
+    const diagnostics = [{ severity: "warning", message: "warning: consul:a is risky\n" }];
+    const preview = JSON.stringify({ ...createDigest(createStep("delete", token)), diagnostics });
 
-    match(formatReport("prod", [change], false), /\| x\\\|y\\\]\(javascript:z\)\\<img\\> \|/);
-    ok(formatReport("prod", manyChanges, false).length < 65_536);
+    match(runCheck(preview, "--stack", "prod").stdout, /consul:a is risky[^]*add the `allow-replacement` label/);
   });
 
   // Users' pipelines may still call the script by its earlier path.

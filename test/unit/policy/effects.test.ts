@@ -1,6 +1,7 @@
 import { deepEqual, match } from "assert/strict";
-import { formatReport, parseChanges } from "../../../policy/check-preview";
+import { parseChanges } from "../../../policy/check-preview";
 import { listEffects } from "../../../policy/effects";
+import { formatReport } from "../../../policy/report";
 
 const createUrn = (component: string, type: string, name: string) =>
   `urn:pulumi:prod::consul::consul:index:${component}$${type}::${name}`;
@@ -37,14 +38,14 @@ const gatedOrder = "Servers do so one at a time, behind the quorum gate: each st
 const noAgents = "Agents: none will stop, restart or reload";
 
 describe("the effects in a pull request comment", () => {
-  it("come first", () => {
+  it("come before the resources", () => {
     const message = "consul-1: the instance will stop and start (instanceType, a_b.json)\n";
     const digest = { steps: [changeInstance("update", "consul-1")], diagnostics: [{ message }] };
     const changes = parseChanges(digest);
 
     match(
-      formatReport("prod", changes, false, "", listEffects(digest, changes)),
-      /### Preview of prod\n\n- \*\*consul-1:\*\* the instance will stop and start \(instanceType, a\\_b\.json\)\. Servers do so one at a time, behind the quorum gate.*\n- \*\*Agents:/,
+      formatReport({ stack: "prod", changes, effects: listEffects(digest, changes) }),
+      /#### What the update does\n\n- \*\*consul-1:\*\* the instance will stop and start \(instanceType, a_b\.json\)\. Servers do so one at a time, behind the quorum gate.*\n- \*\*Agents:[^]*\| update \|/,
     );
   });
 

@@ -2,8 +2,8 @@ import { doesNotMatch, equal, match, ok } from "assert/strict";
 import { Change, formatChanges, formatCounts } from "../../../../lib/contents/format";
 import { looksSecret } from "../../../../lib/contents/mask";
 import type { Value } from "../../../../lib/consul/kinds/model";
-import { formatReport } from "../../../../policy/check-preview";
 import { extractContentsDiff } from "../../../../policy/contents";
+import { formatReport } from "../../../../policy/report";
 
 const change = (name: string, before?: Value, after?: Value): Change => ({
   kind: "keys",
@@ -16,12 +16,8 @@ const format = (...changes: Change[]): string => formatChanges(changes, []);
 
 function comment(...changes: Change[]): string {
   const message = `info: consul-contents: ${formatCounts(changes)}\n${format(...changes)}`;
-  return formatReport(
-    "prod",
-    [],
-    false,
-    extractContentsDiff({ diagnostics: [{ message: "warning: other" }, { message }] }),
-  );
+  const contentsDiff = extractContentsDiff({ diagnostics: [{ message: "warning: other" }, { message }] });
+  return formatReport({ stack: "prod", changes: [], contentsDiff });
 }
 
 describe("a contents diff", () => {
