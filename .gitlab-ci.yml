@@ -37,6 +37,9 @@ default:
 
 # For the jobs that open a stack.
 .stack:
+  variables:
+    # Previews and maintenance look for the last deployed commit in the history.
+    GIT_DEPTH: "0"
   before_script:
     - npm ci --cache .npm --prefer-offline
     - . .ci/oss-backend.sh
@@ -185,9 +188,6 @@ pages:
     - if: $CI_PIPELINE_SOURCE == "schedule" && $CI_COMMIT_BRANCH == $CI_DEFAULT_BRANCH
       # A failure in one stack must not block maintenance of the others.
       allow_failure: true
-  variables:
-    # Fetch the full history, which contains the last deployed commit.
-    GIT_DEPTH: 0
   environment:
     name: maintain/$STACK
     action: access

@@ -30,6 +30,8 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
+          # The history shows whether this commit includes the deployed one.
+          fetch-depth: 0
       - uses: ./.github/actions/setup
         with:
           pulumi: "true"

@@ -17,7 +17,7 @@
 name: preview
 on:
   pull_request:
-    # The result depends on the allow-replacement label, so run again when a label is added or removed.
+    # The result depends on the labels, so run again when one is added or removed.
     types: [opened, synchronize, reopened, labeled, unlabeled]
 permissions: {}
 concurrency:
@@ -79,6 +79,8 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
+          # The history shows whether this commit includes the deployed one.
+          fetch-depth: 0
       - uses: ./.github/actions/setup
         with:
           pulumi: "true"

@@ -117,7 +117,7 @@ jobs:
       run:
         working-directory: ${quote(args.directory)}
     steps:
-      # Maintenance needs the full history, for the last deployed commit.
+      # Previews and maintenance need the full history, for the last deployed commit.
 ${renderSetupSteps(args, 0)}
       - uses: pulumi/actions@8e5e406f4007fca908480587cb9893c07090f58d # v7.0.0
         with: { pulumi-version: ${pulumiVersion} }

@@ -48,7 +48,7 @@ export function renderGitlabPipeline(args: PipelineArgs): string {
     LOCKFILE_DIRECTORY: ${quote(args.installation.directory)}
     KUBECTL_MIRROR: https://dl.k8s.io/release
     KUBECTL_VERSION: v1.36.3
-    # Maintenance needs the last deployed commit.
+    # Previews and maintenance need the last deployed commit.
     GIT_DEPTH: "0"
   before_script:
 ${renderScript([...listSetupCommands(args), installKubectl, ...listConnectCommands(args)])}
