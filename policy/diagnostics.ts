@@ -71,11 +71,11 @@ function describeError(error: Diagnostic): string {
 }
 
 /**
- * Returns one line for each violation of a mandatory policy, which starts with the policy's name.
+ * Returns one line for each violation of a mandatory policy, with its name, the resource and the reason.
  * @param output of `pulumi preview` without `--json`
  */
 export function listPolicyViolations(output: string): string[] {
-  const violations = output.matchAll(/^( *)- \[mandatory\](?: +\[[^\]]*\])? +(.*(?:\n\1 +\S.*)*)/gm);
+  const violations = output.matchAll(/^( *)(?:- )?\[mandatory\](?: +\[[^\]]*\])? +(.*(?:\n\1 +\S.*)*)/gm);
   return [...violations].map(([, , text = ""]) => text.replace(/\s+/g, " ").trim());
 }
 

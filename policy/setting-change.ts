@@ -2,8 +2,7 @@
 // setting did not change in that way. Those that may apply to a credential never quote a value.
 
 import { isDeepStrictEqual } from "util";
-import { findConfigOverrides } from "../lib/consul/config/overrides";
-import { isConfigTree, listConfigEntries } from "../lib/consul/config/tree";
+import { ConfigEntry, isConfigTree, listConfigEntries } from "../lib/consul/config/tree";
 import { isNewer } from "../lib/consul/versions/releases";
 import { parseDuration } from "../settings/values";
 import { asArray } from "./resources";
@@ -68,17 +67,17 @@ export const widened: ChangeDetector = (before, after) => {
   return asArray(after).length === 0 ? "becomes empty" : extended(before, after);
 };
 
-/** A key of `extraConfig` that has a warning gets another value. The warning stays the same, so it is not new. */
-export const overrideChanged: ChangeDetector = (before, after) => {
-  const [old, next] = [readOverrides(before), readOverrides(after)];
-  const paths = [...next.keys()].filter((path) => old.has(path) && !isDeepStrictEqual(old.get(path), next.get(path)));
-  return paths.length > 0 ? `changes ${paths.join(", ")}` : undefined;
+/** For Consul's own configuration. Names the keys whose values differ. */
+export const keysChanged: ChangeDetector = (before, after) => {
+  const [old, next] = [listLeaves(before), listLeaves(after)];
+  const select = (entries: ConfigEntry[], key: string): ConfigEntry[] => entries.filter((entry) => entry.key === key);
+  const hasChanged = (key: string): boolean => !isDeepStrictEqual(select(old, key), select(next, key));
+
+  const keys = [...new Set([...old, ...next].map(({ key }) => key))].filter(hasChanged);
+  return keys.length > 0 ? `changes ${keys.join(", ")}` : undefined;
 };
 
-function readOverrides(extraConfig: unknown): Map<string, unknown[]> {
-  if (!isConfigTree(extraConfig)) return new Map();
-
-  const entries = listConfigEntries(extraConfig);
-  const listValues = (path: string): unknown[] => entries.filter((entry) => entry.path.join(".") === path);
-  return new Map(findConfigOverrides(extraConfig, "server").map(({ path }) => [path, listValues(path)]));
+function listLeaves(config: unknown): ConfigEntry[] {
+  const entries = isConfigTree(config) ? listConfigEntries(config) : [];
+  return entries.filter(({ value }) => ![value].flat().some(isConfigTree));
 }

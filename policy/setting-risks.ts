@@ -11,9 +11,9 @@ import {
   differs,
   downgraded,
   extended,
+  keysChanged,
   leaves,
   lowered,
-  overrideChanged,
   raised,
   removed,
   turnedOff,
@@ -91,6 +91,7 @@ const revokesToken = "A token may be revoked. Whatever still uses it is denied";
 const exportsSnapshots = "Snapshots, which contain every token, can be read there";
 const skipsHostname = "Any node with a certificate from the CA can pose as a server";
 const servesCopies = "While no agent responds, the cache serves more old answers, also to a revoked token";
+const isPassedToConsul = "Consul gets these keys as they are, and not every unsafe one has a warning";
 const keepsTokens = "Unless the stack manages other tokens, nothing revokes these. Keep an empty list";
 
 const permissions = ["services", "kv.read", "kv.write"];
@@ -145,8 +146,8 @@ export const securityRules: readonly RiskRule[] = [
   ["servers.ui.ingress.tlsSecret", changed, "Another certificate protects the tokens that users enter"],
   ["servers.ui.ingress.sourceRanges", extended, "These addresses can reach the UI and the API"],
   ["servers.ui.ingress.annotations", differs, "Annotations replace the defaults that restrict access to the UI"],
-  ["servers.extraConfig", overrideChanged, "This overrides what the stack relies on. See the key's warning"],
-  ["agents.extraConfig", overrideChanged, "This overrides what the stack relies on. See the key's warning"],
+  ["servers.extraConfig", keysChanged, isPassedToConsul],
+  ["agents.extraConfig", keysChanged, isPassedToConsul],
 
   ["servers.addresses", extended, "The agents send their tokens to these addresses"],
   ["servers.api.scheme", becomes("http"), "Tokens are sent in plain text"],

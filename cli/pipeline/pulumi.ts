@@ -67,7 +67,7 @@ export async function runLivePreview(job: Job, stack: string, options: readonly 
     changes: parseChanges({ steps: [], ...digest }),
     effects: [],
     contentsDiff,
-    violatedPolicies: rules.map(({ name }) => name).filter((name) => violations.some((line) => line.startsWith(name))),
+    violatedPolicies: rules.map(({ name }) => name).filter((name) => violations.some((line) => line.includes(name))),
     warnings,
     errors: [...listErrors(digest), ...violations],
     undeployedStack,

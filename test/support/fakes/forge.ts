@@ -41,7 +41,7 @@ export async function startFakeForge(): Promise<FakeForge> {
       // The tests themselves may run on GitLab.
       return kind === "github"
         ? { ...github, GITHUB_ACTIONS: "true", GITLAB_CI: "", PULL_REQUEST: number }
-        : { ...gitlab, GITLAB_CI: "true", CI_MERGE_REQUEST_IID: number };
+        : { ...gitlab, GITLAB_CI: "true", CI_MERGE_REQUEST_IID: number, CI_MERGE_REQUEST_SOURCE_BRANCH_SHA: "" };
     },
     stop() {
       server.closeAllConnections();

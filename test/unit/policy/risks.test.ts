@@ -133,7 +133,13 @@ describe("the risks of a change of settings", () => {
   const watches = (command: string) => ({ watches: [{ type: "nodes", args: [command] }] });
 
   const cases: readonly (readonly [stack: string, base: Change, change: Change, expected: readonly string[]])[] = [
-    ["prod", {}, { raftMultiplier: 2, logLevel: "debug", "servers.extraConfig": { limits: { rpc_rate: 5 } } }, []],
+    ["prod", {}, { raftMultiplier: 2, logLevel: "debug" }, []],
+    [
+      "prod",
+      {},
+      { "agents.extraConfig": { enable_debug: true } },
+      ["security: agents.extraConfig changes enable_debug"],
+    ],
     [
       "prod",
       {},
