@@ -12,8 +12,11 @@ import { createLineDiff } from "../../cli/commands/preview/line-diff";
 import { defineCommand } from "../../cli/framework/command";
 import { environments, runFixture } from "../../cli/offline/fixtures";
 import { programDir } from "../../cli/project/paths";
+import { commentsDir } from "../../test/support/engine/pull-requests";
+import { ToolMissingError } from "../tools/find";
 import { checksReferenceFile, generateChecksReference } from "./checks-reference";
 import { cliReferenceFile, generateCliReference } from "./cli-reference";
+import { generateComments } from "./comments";
 import { generateInitStackFile, initStack, initStackFile, runInitStack } from "./init-stack";
 import {
   generateArgTypes,
@@ -28,7 +31,7 @@ import { generateUpdateSteps, updateStepsFile } from "./update-steps";
 const description = `Regenerate the resource snapshots in test/expected/, ${initStackFile}, \
 ${cliReferenceFile}, the steps in \
 ${updateStepsFile}, the lists in ${checksReferenceFile}, and the \
-files that derive from the settings schema: ${tablesFile}, ${schemaFile} and ${typesFile}.
+files that derive from the settings schema: ${tablesFile}, ${schemaFile} and ${typesFile}. Last, it previews ten pull requests with the Pulumi CLI, and records their comments in ${commentsDir}/.
 
 Commit them with the change that causes the difference, so that reviewers see its effect.`;
 
@@ -67,6 +70,14 @@ export const command = defineCommand(
         ? createLineDiff(renameStackInUrns(snapshots.get(base) ?? "", base, stack), snapshot)
         : snapshot;
       save(getGoldenFilePath(stack), text);
+    }
+
+    try {
+      mkdirSync(join(programDir, commentsDir), { recursive: true });
+      for (const [file, text] of await generateComments()) save(file, text);
+    } catch (error) {
+      if (!(error instanceof ToolMissingError)) throw error;
+      write(`${commentsDir}: not regenerated: ${error.message}\n`);
     }
     return 0;
   },
