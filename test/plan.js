@@ -196,6 +196,7 @@ const table = {
   "local/access": { tier: "release" },
   "local/contents": { tier: "release" },
   "local/start": { tier: "release" },
+  "unit/docs/setup-pipelines": { tier: "release" },
   "program/process": { tier: "release" },
   "local/without-token": { tier: "release" },
   "local/agent-start": { tier: "release" },
@@ -226,6 +227,7 @@ const table = {
   "local/workflows": { tier: "test", needs: ["actionlint"] },
 
   "engine/cluster": { tier: "release", needs: ["kubernetes", "kubectl", "kubernetes-provider"] },
+  "engine/comment": { tier: "release" },
   "engine/contents": { tier: "release" },
   "engine/ecs-servers": { tier: "release" },
   "engine/operation-lock": { tier: "release" },

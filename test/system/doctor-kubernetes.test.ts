@@ -2,6 +2,7 @@ import { PatchStrategy, V1Pod, V1StatefulSetSpec } from "@kubernetes/client-node
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { readFileSync, writeFileSync } from "fs";
 import { join } from "path";
+import { parse } from "yaml";
 import { Check } from "../../cli/report/finding";
 import { checkKubernetes, kubernetesCheckIds } from "../../cli/commands/doctor/kubernetes";
 import { runFixture } from "../../cli/offline/fixtures";
@@ -152,6 +153,17 @@ describe("doctor's Kubernetes checks, on a real API server", function () {
       await kube.waitFor(`the DaemonSet in ${namespace} has pods`, hasPods, 120);
     }
     await expectProblems([]);
+  });
+
+  it("can run all checks but that of the permissions with the manual's read-only role", async () => {
+    const { rules } = parse(readProjectFile("docs/cluster-role-read-only.yaml")) as { rules: object[] };
+    const kubeconfig = await createIdentity("pull-requests", rules);
+    const listOthers = (checks: readonly Check[]) => checks.filter(({ id }) => id !== "kubernetes-permissions");
+
+    for (const stack of [target, await runStack("dev", { agents: { priorityClassName: "missing" } })]) {
+      const compare = async () => deepEqual(listOthers(await check(stack, kubeconfig)), listOthers(await check(stack)));
+      await kube.waitFor("the role sees what an administrator does", compare);
+    }
   });
 
   it("reports a pod on the cache's port once the cache is enabled", async () => {

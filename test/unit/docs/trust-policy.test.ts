@@ -1,10 +1,7 @@
 import { deepEqual } from "assert/strict";
-import { execFileSync } from "child_process";
-import { programDir } from "../../../cli/project/paths";
 import { readProjectFile } from "../../support/project/project-files";
 
 const account = "1234567890123456";
-const environments = ["preview-prod", "prod", "maintain-prod"];
 
 /** The examples of GitHub's OIDC reference. */
 const forms = [
@@ -29,22 +26,6 @@ for (const { file, prefix } of forms) {
       const text = readProjectFile(file).replace(/\b[A-Z_]{5,}\b/g, (placeholder) => values[placeholder] ?? "");
 
       deepEqual(JSON.parse(text), createPolicy(`${prefix}:environment:Production`));
-    });
-
-    it("is what the manual's commands give each environment's role", () => {
-      const [commands] = /account=[^`]*CreateRole[^`]*/.exec(readProjectFile("docs/operations/pipelines.md")) ?? [];
-      const fakes = `gh() { echo '${prefix}'; }
-node() { echo docs/trust-policy-github.json; }
-aliyun() { printf '%s\\0' "$8"; }`;
-      const output = execFileSync("sh", ["-ec", `${fakes}\n${commands ?? ""}`], { cwd: programDir, encoding: "utf8" });
-
-      deepEqual(
-        output
-          .split("\0")
-          .slice(0, -1)
-          .map((policy) => JSON.parse(policy) as unknown),
-        environments.map((environment) => createPolicy(`${prefix}:environment:${environment}`)),
-      );
     });
   });
 }
