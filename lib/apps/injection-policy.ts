@@ -32,6 +32,8 @@ const maxGraceSeconds = 86_400;
 /** The API server drops a message of more than 5 KiB. */
 const maxListedApps = 50;
 
+const defaultContainerAnnotation = "kubectl.kubernetes.io/default-container";
+
 const namespaceIndex = "[request.namespace]";
 
 /** Those of both policies. The API server evaluates each variable when it is first used. */
@@ -42,6 +44,8 @@ const variables: Expressions = {
   isExempt: `object.metadata.?annotations[?'kubernetes.io/config.mirror'].hasValue()
     || !has(object.spec.containers) || object.spec.containers == null || size(object.spec.containers) == 0`,
   configMap: `variables.app + '${accessConfigMapSuffix}'`,
+  named: `object.metadata.labels[?'${containerLabel}'].orValue('')`,
+  lacksNamed: `'${containerLabel}' in object.metadata.labels && !(variables.named in variables.containerNames)`,
 };
 
 const target: Expressions = {
@@ -50,9 +54,9 @@ const target: Expressions = {
     .filter(c, c.?env.orValue([]).exists(e, e.?valueFrom.secretKeyRef.name.orValue('') == variables.secret))
     .map(c, c.name)`,
   // In order of preference.
-  candidates: `[object.metadata.labels[?'${containerLabel}'].orValue('')]
+  candidates: `[variables.named]
     + variables.tokenHolders
-    + [object.metadata.?annotations[?'kubectl.kubernetes.io/default-container'].orValue('')]
+    + [object.metadata.?annotations[?'${defaultContainerAnnotation}'].orValue('')]
     + variables.containerNames`,
   index: "variables.containerNames.indexOf(variables.candidates.filter(name, name in variables.containerNames)[0])",
   container: "object.spec.containers[variables.index]",
@@ -125,9 +129,10 @@ const validations = [
       + (size(variables.apps) > ${maxListedApps} ? 'those listed there' : 'these: ' + variables.apps.join(', '))`,
   },
   {
-    expression: `object.metadata.labels[?'${containerLabel}'].optMap(name, name in variables.containerNames).orValue(true)`,
+    expression: "!variables.lacksNamed",
     messageExpression: `'the label ${containerLabel}=' + object.metadata.labels['${containerLabel}']
-      + ' names no container of this pod. Use one of these: ' + variables.containerNames.join(', ')`,
+      + ' names no container of this pod. If a Job or another workload shares the label, use the annotation '
+      + '${defaultContainerAnnotation} instead. Otherwise use one of these: ' + variables.containerNames.join(', ')`,
   },
   {
     expression: `object.metadata.labels[?'${roleLabel}'].orValue('${workerRole}') == '${workerRole}'`,
@@ -136,7 +141,8 @@ const validations = [
   // The API server loads each policy on its own, so this one can know an application that the other does not.
   {
     expression: `variables.isExempt || object.spec.containers.exists(c,
-      c.?envFrom.orValue([]).exists(e, e.?configMapRef.name.orValue('') == variables.configMap)
+      (variables.named == '' || c.name == variables.named)
+      && c.?envFrom.orValue([]).exists(e, e.?configMapRef.name.orValue('') == variables.configMap)
       && c.?env.orValue([]).exists(e, e.name == 'CONSUL_HTTP_TOKEN'))`,
     messageExpression: `'the mutating policy has not connected this pod to ' + variables.app + '. Try again in a few '
       + 'seconds. If this persists, run pulumi up --refresh on the Consul stack'`,
@@ -158,12 +164,14 @@ export function buildInjectionPolicies(apps: readonly InjectedApp[]): InjectionP
   };
 
   // One mutation, because an empty list would not survive until the next one.
-  const expression = unless("variables.isExempt || !(variables.app in variables.drains)", ...patches);
+  const isSkipped = "variables.isExempt || variables.lacksNamed || !(variables.app in variables.drains)";
+  const expression = unless(isSkipped, ...patches);
   return {
     mutating: {
       ...common,
       variables: toNamed({ ...variables, drains, ...target }),
-      reinvocationPolicy: "Never",
+      // Webhooks run after policies, and one may add the container that the label names.
+      reinvocationPolicy: "IfNeeded",
       mutations: [{ patchType: "JSONPatch", jsonPatch: { expression } }],
     },
     validating: { ...common, variables: toNamed({ ...variables, apps: names }), validations },

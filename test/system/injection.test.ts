@@ -13,6 +13,7 @@ import { applyInjection, buildInjectionObjects } from "../support/system/injecti
 import { Kube, startControlPlane } from "../support/system/kube";
 import { generatePod, TestContainer, TestPod } from "../support/system/generated-pods";
 import { describeCommands } from "./injection/commands";
+import { startSidecarWebhook } from "./injection/sidecar-webhook";
 
 const apps = [
   { name: "orders", namespace: "shop", drainSeconds: 10 },
@@ -193,6 +194,44 @@ describe("the label consul-alicloud/app", function () {
     deepEqual(
       pods.flatMap((pod) => listConnected(pod).map(({ name }) => name)),
       ["chosen", "holder", "default", "first"],
+    );
+  });
+
+  it("connects the container that the label names if a webhook adds it, and changes no other pod twice", async () => {
+    const buildMeshed = (labels = {}) => buildPod({ ...orders, ...labels, meshed: "true" });
+    const stop = await startSidecarWebhook(kube, { meshed: "true" }, container("added"));
+
+    try {
+      const named = buildMeshed({ "consul-alicloud/container": "added" });
+      const pods = [await kube.waitFor("the webhook is called", () => admit(named)), await admit(buildMeshed())];
+
+      deepEqual(
+        pods.map((pod) => ({
+          connected: listConnected(pod).map(({ name }) => name),
+          sleep: sumSleeps(pod),
+          grace: pod.spec.terminationGracePeriodSeconds,
+        })),
+        [
+          { connected: ["added"], sleep: 10, grace: 40 },
+          { connected: ["app"], sleep: 10, grace: 40 },
+        ],
+      );
+    } finally {
+      await stop();
+    }
+  });
+
+  it("tells a chart's hook Job to use the annotation, which connects both of the chart's pods", async () => {
+    const job = { restartPolicy: "Never", containers: [container("migrate")] };
+    const server = { containers: [container("proxy"), container("app")] };
+    const denial = admit(buildPod({ ...orders, "consul-alicloud/container": "app" }, job));
+    const [, annotation = ""] = /use the annotation (\S+) instead/.exec(await denial.then(String, String)) ?? [];
+
+    const pods = await Promise.all([job, server].map((spec) => admit(buildPod(orders, spec, { [annotation]: "app" }))));
+
+    deepEqual(
+      pods.flatMap((pod) => listConnected(pod).map(({ name }) => name)),
+      ["migrate", "app"],
     );
   });
 
