@@ -42,7 +42,7 @@ inspect_machine() {
     reject "Python 3 is required to read the files in $etc. Install it"
   notes=$(
     cd "${agent_pid:+/proc/$agent_pid/cwd}/" &&
-      read_agent_arguments | "$python" -I "$stage$lib/agent_plan.py" "$action" "$stage" "$etc" "$(hostname -s)" 2>&1
+      read_agent_arguments | "$python" -I "$stage$lib/agent_plan.py" "$action" "$stage" "$etc" 2>&1
   ) || reject "$notes"
   [ -z "$notes" ] || log "$notes" >&2
 
@@ -61,7 +61,7 @@ download_consul() {
   rm -rf "$scratch"
   install -d -m 0755 "$lib" "$lib/versions" "$scratch"
   cp "$stage$lib/mirror" "$scratch/"
-  [ ! -f "$command_link" ] || cp -P "$command_link" "$scratch/"
+  ln -s "$command_link" "$scratch/"
 
   # As in the unit, the download uses the proxy that systemd gives to services.
   proxy_variables=$(systemctl show-environment | grep -iE '^(https?|all|no)_proxy=' | sed 's/^/export /')

@@ -28,10 +28,11 @@ end_change() {
   systemctl daemon-reload
 }
 
+# restore_and_restart BACKUP
 restore_and_restart() {
   systemctl stop consul.service 2>/dev/null || :
-  restore_files "$pending"
-  [ ! -e "$pending/units" ] || start_with_dependents <"$pending/units" ||
-    log "the previous agent does not start either: see journalctl -u consul" >&2
+  restore_files "$1"
   restart_resolved
+  [ ! -e "$1/units" ] || start_with_dependents <"$1/units" ||
+    log "the previous agent does not start as consul.service: see journalctl -u consul, or start it yourself" >&2
 }

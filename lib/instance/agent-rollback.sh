@@ -14,7 +14,7 @@ fi
 
 # The watchdog holds the lock.
 if [ "$backup" = "$pending" ]; then
-  restore_and_restart
+  restore_and_restart "$backup"
   end_change
   log "rolled back an interrupted update"
   exit
@@ -23,16 +23,9 @@ fi
 exec 9>/run/consul.lock
 flock -w 300 9
 
-dependents=$(list_dependent_units)
-systemctl stop consul.service 2>/dev/null || :
-restore_files "$backup"
-restart_resolved
+list_dependent_units >"$backup/units"
 # Otherwise the user data would replace the agent again at the next boot.
 read_boothooks | sha256sum >>"$state/superseded"
-
-if systemctl cat consul.service >/dev/null 2>&1; then
-  printf %s "$dependents" | start_with_dependents
-  log "restored and started the previous agent"
-else
-  log "restored the previous agent's files. It had no consul.service, so start it yourself"
-fi
+restore_and_restart "$backup"
+log "restored the previous agent"
+! systemctl is-failed --quiet consul.service

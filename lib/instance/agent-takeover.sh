@@ -1,6 +1,8 @@
 # shellcheck shell=sh disable=SC2154 # agent.sh lists the variables.
 # Part of agent.sh: carries the services of an agent that we did not install over to ours. agent_plan.py plans it.
 
+name_file=$lib/node-name.$(hostname -s)
+
 is_takeover() { [ -e "$stage/takeover" ]; }
 
 # list_catalog_services NODE: prints the IDs of its services. The token goes through stdin to stay out of `ps`.
@@ -20,7 +22,7 @@ take_over_data() {
   fi
   if ! list_catalog_services "$old_name" >"$stage/services-before"; then
     log "cannot list the previous agent's services, so check that they are in the catalog afterwards" >&2
-    # It may come from a disk image, whose instances must not share a node ID.
+    # It may come from a disk image, whose instances must not share an identity.
     if is_boothook; then node_id=; fi
   fi
 
@@ -28,7 +30,11 @@ take_over_data() {
 
   mkdir -p "$data"
   rm -rf "$data/serf" "$data/node-id"
-  [ -z "$node_id" ] || printf %s "$node_id" | install -m 0644 /dev/stdin "$data/node-id"
+  # Even another case is another member. The leader would remove the node for as long as it remembers the old one.
+  if [ -n "$node_id" ]; then
+    printf %s "$node_id" | install -m 0644 /dev/stdin "$data/node-id"
+    printf %s "$old_name" | install -D -m 0644 /dev/stdin "$name_file"
+  fi
   for name in services checks; do
     if [ -z "$old_data" ] || [ ! -d "$old_data/$name" ]; then continue; fi
     if [ "$(realpath "$old_data")" != "$(realpath "$data")" ]; then

@@ -68,7 +68,7 @@ list_affected_paths() {
   cat "$stage/remove"
   echo "$command_link"
   for unit in consul.service $boot_guard; do echo "$enabled_dir/${unit##*/}"; done
-  ! is_takeover || printf '%s\n' "$data/services" "$data/checks" "$data/node-id" "$data/serf"
+  ! is_takeover || printf '%s\n' "$data/services" "$data/checks" "$data/node-id" "$data/serf" "$name_file"
 }
 
 # From here until commit_change, any exit rolls back.
@@ -85,7 +85,6 @@ commit_change() {
   # If root ran this as a script, nothing would rewrite the files after a power loss.
   sync -f "$etc" "$lib" "$data"
   if is_takeover; then
-    rm -f "$pending/units"
     mv -T --backup=numbered "$pending" "$state/previous-agent"
     log "replaced the previous agent. To go back, run: sh $state/previous-agent/rollback.sh"
   fi
@@ -95,7 +94,7 @@ commit_change() {
 roll_back_pending_change() {
   [ -e "$pending" ] || return 0
 
-  if is_early_boot; then restore_files "$pending"; else restore_and_restart; fi
+  if is_early_boot; then restore_files "$pending"; else restore_and_restart "$pending"; fi
   end_change
   log "rolled back to the previous configuration" >&2
 }

@@ -1,4 +1,4 @@
-# agent_plan.py install|update STAGE ETC HOSTNAME: checks the configuration files that a VM's owner wrote, and plans the
+# agent_plan.py install|update STAGE ETC: checks the configuration files that a VM's owner wrote, and plans the
 # takeover of an agent that we did not install. Reads that agent's arguments from stdin, one per line. Prints notes for
 # the operator, and writes only to STAGE:
 #   takeover   the old data directory, the node ID to keep and the old node name, one per line. Absent without an agent
@@ -112,6 +112,13 @@ def check_definitions(files: Dict[str, List[Entry]]) -> None:
             reject_script_check(path)
 
 
+# The agent would run the command in its sandbox, where most of them fail.
+def check_watches(files: Dict[str, List[Entry]]) -> None:
+    for path, entries in files.items():
+        if any(entry.key == "watches" and {"args", "handler"} & set(map(to_key, entry.tokens)) for entry in entries):
+            sys.exit("%s has a watch with a command, which this agent would run in its sandbox. Use consul watch" % path)
+
+
 # The agent would drop a stored script check, and its instance would look healthy.
 def check_stored_checks(data_dir: str) -> None:
     directory = os.path.join(data_dir, "checks")
@@ -126,9 +133,9 @@ def check_stored_checks(data_dir: str) -> None:
             continue
 
 
-# The servers reject a known ID under a new name, and a known name with a new ID, unless the old agent has left.
-def find_node_id(settings: Dict[str, str], hostname: str) -> str:
-    if settings["node_name"].lower() != hostname.lower():
+# Empty if the node's name is unknown. The servers reject a known ID under a new name, unless the old agent has left.
+def find_node_id(settings: Dict[str, str]) -> str:
+    if "$" in settings["node_name"]:
         return ""
     path = os.path.join(settings.get("data_dir", ""), "node-id")
     return settings.get("node_id") or (read(path).strip() if os.path.isfile(path) else "")
@@ -172,7 +179,7 @@ def plan_files(files: Dict[str, List[Entry]], stage: str, etc: str) -> None:
             print("warning: a service in %s has no token, so the servers may reject it and its health" % target)
 
 
-def plan_installation(arguments: List[str], stage: str, etc: str, hostname: str) -> None:
+def plan_installation(arguments: List[str], stage: str, etc: str) -> None:
     sources = [etc] + get_flag_values(arguments, "config-dir", "config-file")
     sources = [etc if os.path.realpath(source) == os.path.realpath(etc) else source for source in sources]
     files = parse_files([path for source in sources for path in list_config_files(source)])
@@ -195,11 +202,12 @@ def plan_installation(arguments: List[str], stage: str, etc: str, hostname: str)
         sys.exit("cannot find the data directory of consul.service. Start it, or set data_dir in a file in " + etc)
 
     check_definitions(files)
+    check_watches(files)
     if data_dir:
         check_stored_checks(data_dir)
 
     plan_files(files, stage, etc)
-    lines = [data_dir and os.path.abspath(data_dir), find_node_id(settings, hostname), settings["node_name"]]
+    lines = [data_dir and os.path.abspath(data_dir), find_node_id(settings), settings["node_name"]]
     append(stage + "/takeover", "\n".join(lines) + "\n")
 
 
@@ -211,10 +219,10 @@ def check_update(stage: str, etc: str) -> None:
         check_definitions(files)
 
 
-def main(action: str, stage: str, etc: str, hostname: str) -> None:
+def main(action: str, stage: str, etc: str) -> None:
     arguments = [line for line in sys.stdin.read().splitlines() if line]
     if action == "install":
-        plan_installation(arguments, stage, etc, hostname)
+        plan_installation(arguments, stage, etc)
     else:
         check_update(stage, etc)
 

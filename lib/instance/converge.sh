@@ -4,10 +4,13 @@
 # (lists), lib and acl (directories), and legacy_servers (a count).
 log() { echo "consul-converge: $*"; }
 is_active() { systemctl is-active --quiet "$1"; }
+recent_logs() { journalctl -u consul.service -n 3 -o cat | tr '\n' ' '; }
 
 # The unit passes the address. Without one, validation fails on an instance that has several. This file is not installed.
 echo '{"bind_addr": "127.0.0.1"}' >"$stage$etc/address.json"
-validate_config
+# An invalid configuration must not replace the current one. Before the first start, Consul is not installed yet.
+[ ! -x "$consul" ] || error=$("$consul" validate "$stage$etc" 2>&1) ||
+  fail "the new Consul configuration is invalid and was not applied: $(printf %s "$error" | tail -n 3 | tr '\n' ' ')"
 if [ "${CONSUL_APPLY:-}" = validate ]; then
   echo unchanged
   exit 0
@@ -104,7 +107,7 @@ reload_consul() {
 }
 
 if needs_restart; then
-  restart_consul
+  systemctl restart consul.service || fail "consul.service failed to start: $(recent_logs)"
   result=restarted
 elif [ "$running_digests" != "$config $start" ] || has_changed "$etc/"; then
   reload_consul

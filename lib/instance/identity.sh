@@ -10,7 +10,8 @@ if [ -z "$address" ]; then
   exit 1
 fi
 
-name=$(hostname -s | tr '[:upper:]' '[:lower:]')
+# A takeover has stored the previous agent's name. Another host name means that this is a copy of the disk.
+name=$(cat "${0%/*}/node-name.$(hostname -s)" 2>/dev/null || hostname -s | tr '[:upper:]' '[:lower:]')
 umask 022
 echo "HOST_IP=$address" >/run/consul.identity
 echo "NODE_NAME=$name" >>/run/consul.identity

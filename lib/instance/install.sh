@@ -43,11 +43,12 @@ link_and_exit() {
 
 if has_version "$target"; then link_and_exit; fi
 
-# The image may already contain this version.
-if [ ! -L "$bin" ] && has_version "$bin"; then
-  install_binary "$bin"
+# The image may already contain this version, for example from HashiCorp's package.
+for file in "$bin" /usr/bin/consul; do
+  has_version "$file" || continue
+  install_binary "$file"
   link_and_exit
-fi
+done
 
 case $(uname -m) in
   x86_64) arch=amd64 ;;

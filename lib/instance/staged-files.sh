@@ -4,14 +4,6 @@ fail() {
   log "$*" >&2
   exit 1
 }
-recent_logs() { journalctl -u consul.service -n 3 -o cat | tr '\n' ' '; }
-restart_consul() { systemctl restart consul.service || fail "consul.service failed to start: $(recent_logs)"; }
-
-# An invalid configuration must not replace the current one. Before the first start, Consul is not installed yet.
-validate_config() {
-  [ ! -x "$consul" ] || error=$("$consul" validate "$stage$etc" 2>&1) ||
-    fail "the new Consul configuration is invalid and was not applied: $(printf %s "$error" | tail -n 3 | tr '\n' ' ')"
-}
 
 # install_staged_files MANAGED_FILE...: installs all staged files, and removes each MANAGED_FILE that is not staged,
 # which earlier user data wrote. Sets `changed` to the affected paths.

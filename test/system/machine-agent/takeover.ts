@@ -2,6 +2,7 @@ import { deepEqual, doesNotMatch, equal, match, notEqual } from "assert/strict";
 import { AgentInstanceConfig, renderAgentUserData } from "../../../lib/instance/agent-user-data";
 import { itInFullRun } from "../../support/runner/scope";
 import { Machine } from "../../support/system/machine";
+import { withManagementToken } from "../../support/system/prod-servers";
 import {
   AgentTestbed,
   api,
@@ -17,10 +18,27 @@ import {
 
 type Moment = `${"before" | "after"} ${"stop" | "restart"}`;
 
+/** ECS's default host name, which Consul takes for the node's name. */
+const name = "iZbp1db1qx7k2m9f0c3e5aZ";
 const services = ["exporter", "mysql", "orders"];
 const readPid = "systemctl show -P MainPID consul";
 const describeFiles = `find /etc/consul.d /etc/systemd/system /usr/local/bin -printf '%p %m %u %g %l\\n' | sort
   cat /etc/consul.d/*`;
+
+function withoutMirror(agent: AgentInstanceConfig): AgentInstanceConfig {
+  return { ...agent, downloadMirror: `${agent.downloadMirror}/missing` };
+}
+
+async function installPackagedBinary(vm: Machine, { downloadMirror, version }: AgentInstanceConfig): Promise<void> {
+  const directory = `${downloadMirror}/${version}`;
+  await vm.run(
+    `set -e
+    zip=$(curl -sSf ${directory}/consul_${version}_SHA256SUMS | cut -d ' ' -f 3)
+    curl -sSf -o /root/consul.zip ${directory}/$zip
+    python3 -m zipfile -e /root/consul.zip /usr/bin; rm /root/consul.zip; chmod 755 /usr/bin/consul`,
+    { timeout: 180 },
+  );
+}
 
 /** Installs an agent with the paths of HashiCorp's package, three kinds of service, and a unit that requires it. */
 async function installPackagedAgent(vm: Machine, { agent, token }: AgentTestbed): Promise<void> {
@@ -48,12 +66,9 @@ async function installPackagedAgent(vm: Machine, { agent, token }: AgentTestbed)
     "/etc/systemd/system/orders.service": "[Unit]\nRequires=consul.service\n[Service]\nExecStart=sleep infinity\n",
   });
 
-  const directory = `${agent.downloadMirror}/${agent.version}`;
+  await installPackagedBinary(vm, agent);
   await vm.run(
     `set -e
-    zip=$(curl -sSf ${directory}/consul_${agent.version}_SHA256SUMS | cut -d ' ' -f 3)
-    curl -sSf -o /root/consul.zip ${directory}/$zip
-    python3 -m zipfile -e /root/consul.zip /usr/bin; rm /root/consul.zip; chmod 755 /usr/bin/consul
     useradd --system consul; mkdir /opt/consul; chown -R consul:consul /opt/consul /etc/consul.d
     ip address add 172.17.0.1/16 dev eth0
     systemctl enable --now consul; systemctl start orders`,
@@ -112,6 +127,12 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
       await vm.waitUntil("journalctl -b -t consul-agent | tail -n 1 | grep 'rolled back an interrupted update'");
     }
 
+    /** Includes members that have left. */
+    async function listMemberNames(): Promise<string[]> {
+      const members = await getTestbed().server.run(`${withManagementToken} consul members | grep ' ${vm.address}:'`);
+      return members.match(/^\S+/gm) ?? [];
+    }
+
     async function getRunningLogLevel(): Promise<string> {
       const self = await vm.run(`curl -sSf -H 'X-Consul-Token: ${getTestbed().token}' ${api}/agent/self`);
       const { DebugConfig } = JSON.parse(self) as { DebugConfig: { Logging: { LogLevel: string } } };
@@ -120,7 +141,7 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
 
     before(async () => {
       ({ agent } = getTestbed());
-      vm = await getTestbed().network.createMachine({ name: "db-1", address: "10.16.8.7" });
+      vm = await getTestbed().network.createMachine({ name, address: "10.16.8.7" });
       await vm.boot();
       await installPackagedAgent(vm, getTestbed());
       originalFiles = await vm.run(describeFiles);
@@ -129,7 +150,16 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
     after(() => vm.powerOff());
 
     it("leaves it running if the download fails", () =>
-      assertRejected({ ...agent, downloadMirror: `${agent.downloadMirror}/missing` }, /cannot fetch/));
+      assertRejected({ ...withoutMirror(agent), version: "1.14.10" }, /cannot fetch/));
+
+    it("leaves it running if a watch runs a command", async () => {
+      const watches = [{ type: "services", args: ["sh", "-c", "cat >/srv/services.json"] }];
+      await writeFiles(vm, { "/etc/consul.d/watch.json": JSON.stringify({ watches }) });
+
+      await assertRejected(agent, /watch\.json has a watch with a command/).finally(() =>
+        vm.run("rm /etc/consul.d/watch.json"),
+      );
+    });
 
     itInFullRun("leaves it running if the configuration is invalid", () =>
       assertRejected(withConfig(agent, { extraConfig: { dns_config: { node_ttl: "30" } } }), /invalid.*node_ttl/),
@@ -143,7 +173,7 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
 
     itInFullRun("brings it back if a service depends on its default token", async () => {
       const config = { acl: { tokens: { default: getTestbed().token } }, service: { name: "redis" } };
-      const checkRedis = `curl -sSf ${api}/catalog/service/redis | grep db-1`;
+      const checkRedis = `curl -sSf ${api}/catalog/service/redis | grep ${vm.name}`;
       await writeFiles(vm, { "/etc/consul.d/redis.json": JSON.stringify(config) });
       await vm.run("systemctl restart consul");
       await vm.waitUntil(checkRedis);
@@ -153,7 +183,7 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
       match(stderr, /did not return to the catalog: redis\. Give each a token[^]*rolled back/);
       await vm.waitUntil(checkRedis);
       await vm.run("rm /etc/consul.d/redis.json && systemctl restart consul");
-      await vm.waitUntil(`curl -sSf ${api}/catalog/node/db-1 | grep orders | grep -v redis`);
+      await vm.waitUntil(`curl -sSf ${api}/catalog/node/${name} | grep orders | grep -v redis`);
     });
 
     it("brings it back if the script is killed after stopping it", async () => {
@@ -162,22 +192,32 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
       await assertRestored(originalFiles);
     });
 
-    it("takes over its node and its services, and keeps a copy of its configuration", async () => {
+    it("takes over its node, its services and its binary, and keeps a copy of its configuration", async () => {
       const { server, token } = getTestbed();
       const config = await vm.run("cat /etc/consul.d/consul.hcl");
 
-      const output = await applyUserData(vm, agent);
+      await vm.run("rm -rf /usr/local/lib/consul/versions");
+
+      const output = await applyUserData(vm, withoutMirror(agent));
 
       deepEqual(await listServices(vm), services);
       doesNotMatch(output, new RegExp(token));
       equal(await vm.run("cat /var/lib/consul-agent/previous-agent/files/etc/consul.d/consul.hcl"), config);
       await vm.run("cmp /opt/consul/node-id /opt/consul/data/node-id");
+      deepEqual(await listMemberNames(), [name]);
       await vm.waitUntil("systemctl is-active orders");
 
       await vm.run(`curl -sSf -X PUT -H 'X-Consul-Token: ${token}' ${api}/agent/check/pass/service:orders`);
-      for (const name of services) {
-        await server.waitUntil(`curl -sSf ${api}/health/service/${name}?passing | grep db-1`);
+      for (const service of services) {
+        await server.waitUntil(`curl -sSf ${api}/health/service/${service}?passing | grep ${vm.name}`);
       }
+    });
+
+    itInFullRun("is found by every lookup for five minutes after that", async function () {
+      this.timeout("7m");
+      const lookUp = `curl -sSf ${api}/health/service/mysql?passing | grep -q ${name} || echo missed`;
+
+      equal(await getTestbed().server.run(`for _ in $(seq 300); do ${lookUp}; sleep 1; done`, { timeout: 400 }), "");
     });
 
     it("rolls back an update that makes the agent exit", assertRolledBack);
@@ -227,6 +267,7 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
       await reboot(vm);
 
       deepEqual(await listServices(vm), services);
+      deepEqual(await listMemberNames(), [name]);
     });
 
     it("goes back to it with the manual's command", async () => {
@@ -246,17 +287,18 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
 
       await vm.waitUntil(`journalctl -b -t consul-agent | grep 'replaced the previous agent' && ${checkLeader}`, 120);
       deepEqual(await listServices(vm), services);
-      await vm.waitUntil(`curl -sSf ${api}/catalog/service/orders | grep db-1`);
+      await vm.waitUntil(`curl -sSf ${api}/catalog/service/orders | grep database`);
     });
 
-    itInFullRun("does not inherit the node ID of an unused agent in a disk image", async () => {
+    itInFullRun("uses the binary of an unused agent in a disk image, but not its node ID", async () => {
       const imageId = "11111111-2222-3333-4444-555555555555";
       await vm.shutdown();
       await vm.replaceSystemDisk();
       vm.setUserData(undefined);
       await vm.boot();
       await writeFiles(vm, { "/etc/consul.d/consul.hcl": 'data_dir = "/opt/consul"', "/opt/consul/node-id": imageId });
-      vm.setUserData(renderAgentUserData(agent));
+      await installPackagedBinary(vm, agent);
+      vm.setUserData(renderAgentUserData(withoutMirror(agent)));
 
       await reboot(vm);
 

@@ -33,7 +33,7 @@ export function describeUpdates(getTestbed: () => AgentTestbed): void {
     await vm.waitUntil(checkLeader);
     await writeFiles(vm, { "/etc/consul.d/billing.json": definition });
     await vm.run(quoteManual(/^(chgrp [^`]+)/m));
-    await vm.waitUntil(`curl -sSf ${api}/catalog/service/billing | grep ${vm.name}`);
+    await vm.waitUntil(`curl -sSf ${api}/catalog/service/billing | grep ${vm.name.toLowerCase()}`);
   }
 
   /** Runs each phase on the cluster, and then the new user data on the VM. */
@@ -66,7 +66,7 @@ export function describeUpdates(getTestbed: () => AgentTestbed): void {
     let vm: Machine;
 
     before(async () => {
-      vm = await getTestbed().network.createMachine({ name: "web-1", address: "10.16.8.8" });
+      vm = await getTestbed().network.createMachine({ name: "iZbp1web1x7k2m9f0c3e5aZ", address: "10.16.8.8" });
       await vm.boot();
       await writeFiles(vm, {
         "/etc/systemd/system/billing.service": `${quoteManual(/```ini\n([^`]+)/)}
@@ -167,7 +167,11 @@ export function describeUpdates(getTestbed: () => AgentTestbed): void {
       };
 
       const userData = released.renderAgentUserData(agent);
-      vm = await getTestbed().network.createMachine({ name: "web-2", address: "10.16.8.9", userData });
+      vm = await getTestbed().network.createMachine({
+        name: "iZbp1web2x7k2m9f0c3e5aZ",
+        address: "10.16.8.9",
+        userData,
+      });
       await vm.boot();
     });
 

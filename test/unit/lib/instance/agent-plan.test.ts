@@ -23,7 +23,7 @@ describe("agent_plan.py", () => {
       writeFileSync(join(root, path), content);
     }
 
-    const argv = ["-I", join(programDir, "lib/instance/agent_plan.py"), "install", stage, etc, "db-1"];
+    const argv = ["-I", join(programDir, "lib/instance/agent_plan.py"), "install", stage, etc];
     return spawnSync("python3", argv, { cwd: root, input: args.join("\n"), encoding: "utf8" });
   }
 
@@ -45,11 +45,29 @@ describe("agent_plan.py", () => {
     match(readStaged("takeover"), /\/data\nthe-id\nDB-1\n$/);
   });
 
-  it("prefers flags, finds files in other directories, and drops the ID of a node that is renamed", () => {
-    plan({ ...oldConfig, "conf/mysql.json": mysql }, ["agent", "--data-dir", "other", "-node=x", "-config-dir=conf/"]);
+  it("prefers flags, finds files in other directories, and keeps any node name", () => {
+    plan({ ...oldConfig, "conf/mysql.json": mysql, "other/node-id": "its-id" }, [
+      "agent",
+      "--data-dir",
+      "other",
+      "-node=x",
+      "-config-dir=conf/",
+    ]);
 
-    match(readStaged("takeover"), /\/other\n\nx\n$/);
+    match(readStaged("takeover"), /\/other\nits-id\nx\n$/);
     deepEqual(JSON.parse(readStaged(`${etc}/mysql-services.json`)), JSON.parse(mysql));
+  });
+
+  it("keeps no identity if the node's name is a variable of a stopped unit", () => {
+    plan(oldConfig, ["agent", "-node=${NAME}"]);
+
+    match(readStaged("takeover"), /\/data\n\n/);
+  });
+
+  it("accepts a watch that sends a request", () => {
+    const watch = { type: "key", key: "a", handler_type: "http", http_handler_config: { path: "http://127.0.0.1/" } };
+
+    equal(plan({ ...oldConfig, "etc/watch.json": JSON.stringify({ watches: [watch] }) }).status, 0);
   });
 
   it("extracts definitions from JSON without overwriting a file", () => {
@@ -78,6 +96,8 @@ describe("agent_plan.py", () => {
     ["a server by its flag", {}, ["agent", "-server"], /is a Consul server/],
     ["a script check in a file", { "etc/a.hcl": 'service { check { args = ["df"] } }' }, [], /a\.hcl has a script/],
     ["a registered script check", { "data/checks/0": "", "data/checks/1": storedCheck }, [], /ID disk\) has a script/],
+    ["a watch with arguments", { "etc/a.hcl": 'watches = [{ args = ["reload"] }]' }, [], /a\.hcl has a watch with a/],
+    ["a watch with a handler", { "etc/a.json": '{"Watches": [{"Handler": "reload"}]}' }, [], /a\.json has a watch/],
     ["an unknown data directory", {}, ["agent", "-data-dir=$DATA"], /cannot find the data directory/],
     ["an incomplete file", { "etc/a.hcl": "\nservice {" }, [], /cannot parse \S+a\.hcl from line 2/],
   ] as const;
