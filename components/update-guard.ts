@@ -9,8 +9,9 @@ import { ClusterState } from "../lib/update/guards/state";
 import { formatDocsPath } from "../lib/util/hints";
 import { Settings } from "../settings";
 import { listConflicts, listRecordEntries, mergeRecordWithState } from "../settings/deployment-record";
+import { describeLostServices, listServiceEntries } from "../settings/service-record";
 import { readClusterState } from "./cluster-state";
-import { createHook, isUpdating, reportRejection, stopWithRun } from "./lifecycle";
+import { createHook, createLog, isUpdating, reportRejection, stopWithRun } from "./lifecycle";
 import { createRunError } from "./pulumi/failure";
 import { getOperation, getRun } from "./pulumi/run";
 import { watchRegistration } from "./pulumi/rejections";
@@ -120,6 +121,8 @@ async function checkUpdate(guarded: Guarded, last: LastUpdate): UpdateGuard["dep
 
     const conflicts = listConflicts(mergeRecordWithState(last.record, state), settings, await resolveIfKnown(vpc));
     if (conflicts.length > 0) throw new Error(conflicts.join("\n"));
+
+    for (const warning of describeLostServices(last.record, settings)) createLog().warn(warning);
   }
 
   if (state) await runPreflights(preflights, state, last);
@@ -143,6 +146,7 @@ async function buildRecord({ settings, vpc, preflights }: Guarded): Promise<stri
   const triggers = preflights.flatMap((preflight) => Object.entries(preflight.triggers));
   return [
     ...listRecordEntries(settings, await resolveIfKnown(vpc)),
+    ...listServiceEntries(settings),
     ...(await Promise.all(triggers.map(([name, value]) => formatTrigger(name, value)))),
   ];
 }

@@ -103,7 +103,7 @@ function listPreflights({ settings, cluster }: Stack, servers: Servers): Preflig
 
   return [
     ...inEveryOperation,
-    settings.agents?.platform === "kubernetes" ? createCachePreflight(settings) : undefined,
+    cluster && settings.agents?.platform === "kubernetes" ? createCachePreflight(cluster) : undefined,
     cluster && createInjectionPreflight(cluster),
     cluster && createControllerPreflight(cluster),
     cluster && createNamespacePreflight(cluster),

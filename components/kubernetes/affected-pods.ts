@@ -1,7 +1,7 @@
 import { formatNames } from "../../lib/consul/migration/legacy-nodes";
 import type { KubernetesApi } from "../../lib/kubernetes/api";
 import { ObjectCache } from "../../lib/kubernetes/object-cache";
-import { hasPodEnded, Pod } from "../../lib/kubernetes/pod";
+import { hasPodEnded, isPodOutOfService, Pod } from "../../lib/kubernetes/pod";
 import { createLog, isUpdating } from "../lifecycle";
 import type { ClusterAccess } from "./cluster";
 import { connectForPreflight } from "./cluster-guard";
@@ -26,6 +26,18 @@ export function listAffectedPods(cluster: ClusterAccess, removal: Removal): Prom
     }
     return pods.filter((pod) => !hasPodEnded(pod) && pod.metadata.deletionTimestamp === undefined);
   });
+}
+
+/**
+ * A pod that is broken already is no reason to reject an update, which may be the revert that repairs it.
+ * @param hint what to do about such pods, for a warning
+ * @returns the other pods
+ */
+export function skipBrokenPods(pods: readonly Pod[], hint: string): Pod[] {
+  const broken = pods.filter(isPodOutOfService);
+  if (broken.length > 0) createLog().warn(`${hint}: ${formatPods(broken)}`);
+
+  return pods.filter((pod) => !broken.includes(pod));
 }
 
 /** @throws `problem` in an update, if the query fails. A preview only warns. */

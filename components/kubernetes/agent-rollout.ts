@@ -84,7 +84,7 @@ function createValidationHook({ name, labels, parent }: Component, cluster: Clus
   }
 
   return createHook(`${name}-validate`, {
-    check: (change) => checkCacheRemoval(cluster.settings, change),
+    check: (change) => checkCacheRemoval(cluster, change),
     apply: validate,
   });
 }

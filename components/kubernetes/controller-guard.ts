@@ -9,7 +9,7 @@ import { formatDocsPath } from "../../lib/util/hints";
 import { listFollowedNamespaces } from "../../settings/controller";
 import { createLog } from "../lifecycle";
 import type { Preflight } from "../update-guard";
-import { formatPods, listAffectedPods } from "./affected-pods";
+import { formatPods, listAffectedPods, skipBrokenPods } from "./affected-pods";
 import type { ClusterAccess } from "./cluster";
 
 const allowedBy = "controller";
@@ -28,7 +28,8 @@ export function createControllerPreflight(cluster: ClusterAccess): Preflight {
     const pods = await listAffectedPods(cluster, { change, namespaces: removed, overrideHint });
     const gated = pods.filter(({ spec }) => listsReadinessGate(spec));
 
-    const blockers = gated.filter((pod) => !hasInjectedGate(pod));
+    const listing = gated.filter((pod) => !hasInjectedGate(pod));
+    const blockers = skipBrokenPods(listing, `${change}. Redeploy these unready pods without its readiness gate`);
     if (blockers.length > 0) {
       throw new Error(
         `${change}, but these pods list its readiness gate, so their replacements would never become ready: ` +
@@ -37,7 +38,9 @@ export function createControllerPreflight(cluster: ClusterAccess): Preflight {
       );
     }
 
-    const waiting = gated.filter(({ status }) => findCondition(status.conditions, readinessGate)?.status !== "True");
+    const waiting = gated
+      .filter(hasInjectedGate)
+      .filter(({ status }) => findCondition(status.conditions, readinessGate)?.status !== "True");
     if (waiting.length > 0) {
       createLog().warn(`${change}. Afterwards, delete the pods that still wait for it: ${formatPods(waiting)}`);
     }

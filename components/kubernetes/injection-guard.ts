@@ -10,7 +10,7 @@ import { KubernetesAgentsSettings } from "../../settings";
 import { listInjectedApps } from "../../settings/injection";
 import { createLog } from "../lifecycle";
 import type { Preflight } from "../update-guard";
-import { formatPods, listAffectedPods } from "./affected-pods";
+import { formatPods, listAffectedPods, skipBrokenPods } from "./affected-pods";
 import type { ClusterAccess } from "./cluster";
 import { connectForPreflight, isInOtherCluster, waitForFingerprint } from "./cluster-guard";
 import { checkAddedGates } from "./readiness-gate-guard";
@@ -54,9 +54,10 @@ async function checkRemovedApps(cluster: ClusterAccess, state: ClusterState, app
   const change = `this update would remove the admission policy for ${formatNames(removed)}`;
   const namespaces = [...new Set(removed.map((key) => key.replace(/\/.*/, "")))];
   const labelled = await listAffectedPods(cluster, { change, namespaces, labelSelector: appLabel, overrideHint });
-  const pods = labelled.filter(({ metadata }) =>
+  const affected = labelled.filter(({ metadata }) =>
     removed.includes(`${metadata.namespace}/${metadata.labels?.[appLabel]}`),
   );
+  const pods = skipBrokenPods(affected, `${change}. Redeploy these unready pods without the label ${appLabel}`);
   if (pods.length === 0) return;
 
   throw new Error(

@@ -12,6 +12,7 @@ import { listInjectedApps } from "../../settings/injection";
 import { ClusterAccess } from "./cluster";
 import { buildPolicyAnnotations } from "./injection-guard";
 import { createComponent } from "./objects";
+import { recordGatedApps } from "./readiness-gate-guard";
 
 /** Each class has an alias for the other version, so a change of the version keeps the objects. */
 const mutatingClasses = {
@@ -32,6 +33,8 @@ export function createInjection(
   if (apps.length === 0) return;
 
   const { name, namespace, labels, parent } = createComponent("Injection", "injection", cluster);
+  recordGatedApps(name, apps, parent);
+
   const { Policy, Binding } = mutatingClasses[injection.apiVersion];
   const { mutating, validating } = buildInjectionPolicies(apps);
   const metadata = { name: pulumi.output(namespace).apply(getPolicyName), labels };

@@ -127,6 +127,11 @@ export function isPodReady({ metadata, status }: PodState): boolean {
   return metadata?.deletionTimestamp === undefined && findCondition(status?.conditions, "Ready")?.status === "True";
 }
 
+/** Unlike `!isPodReady`, this is false for a pod about which nothing has been reported. */
+export function isPodOutOfService({ status }: PodState): boolean {
+  return ["PodScheduled", "Ready"].some((type) => findCondition(status?.conditions, type)?.status === "False");
+}
+
 export function hasPodEnded({ status }: PodState): boolean {
   return status?.phase === "Succeeded" || status?.phase === "Failed";
 }

@@ -1,4 +1,5 @@
 // The API server is real. The fake provider creates nothing in it, so only a guard can fail these updates.
+import { describeCacheGuard } from "./kubernetes-guards/cache";
 import { describeControllerGuard } from "./kubernetes-guards/controller";
 import { describeInjectionGuard } from "./kubernetes-guards/injection";
 import { describeNamespaceGuard } from "./kubernetes-guards/namespaces";
@@ -12,6 +13,7 @@ describe("the guards that query Kubernetes", function () {
   // The first part starts with an earlier release.
   describeNamespaceGuard(stack);
   describeTokenGuard(stack);
+  describeCacheGuard(stack);
   describeInjectionGuard(stack);
   describeControllerGuard(stack);
 });

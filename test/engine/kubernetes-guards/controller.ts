@@ -46,6 +46,16 @@ export function describeControllerGuard(stack: GuardedStack): void {
       doesNotMatch(await stack.project.expectSuccess("pulumi stack export"), /consul-controller-web/);
     });
 
+    it("succeeds with a warning if that pod is unready already", async () => {
+      const pod = { namespace: "shop", name: "orders-1" };
+      await stack.reportReady(pod, false);
+
+      match(await deploy({ apps: [orders] }), /warning: .* unready pods without its readiness gate: shop\/orders-1/);
+
+      await stack.reportReady(pod, true);
+      await deploy({ agents, apps: [orders] });
+    });
+
     itInFullRun("does not block a destroy that runs the program", async () => {
       configure({ apps: [orders] });
       await stack.project.expectSuccess(`${stack.project.destroy} --run-program`);

@@ -17,6 +17,10 @@ const pod = {
   spec: { containers: [{ name: "app", image: "example:1" }] },
 };
 
+function buildAppPod(name: string): typeof pod {
+  return { ...pod, metadata: { ...pod.metadata, name, labels: { "consul-alicloud/app": name } } };
+}
+
 export function describeInjectionGuard(stack: GuardedStack): void {
   const { configure, deploy, whileUnreachable } = stack;
 
@@ -84,6 +88,44 @@ export function describeInjectionGuard(stack: GuardedStack): void {
       await deploy(withApp({ ...reader, services: ["reader"] }));
 
       await stack.kube.objects.delete(running, undefined, undefined, 0);
+      await deploy({ agents: { injection }, apps: [orders] });
+    });
+
+    it("warns if an application loses its services, and allows the revert although its only pod has no instance", async () => {
+      const withServices = (...services: string[]) => ({
+        agents: { controller, injection },
+        apps: [orders, { name: "billing", namespace: "shop", services }],
+      });
+      const replacement = buildAppPod("billing");
+      await deploy(withServices("billing"));
+
+      configure(withServices());
+      const warning = /warning: this update takes billing out of the services of consul:apps\[billing\]/;
+      match(await stack.project.expectSuccess("pulumi preview"), warning);
+      await deploy(withServices());
+      doesNotMatch(await deploy({ ...withServices(), raftMultiplier: 2 }), warning);
+
+      await applyInjection(stack.kube, [{ name: "billing", namespace: "shop", drainSeconds: undefined }]);
+      await stack.kube.apply([replacement]);
+      await stack.reportReady(replacement.metadata, true);
+      await deploy(withServices("billing"));
+
+      await stack.kube.objects.delete(replacement);
+    });
+
+    it("only warns about a pod that is broken already, if it gets the gate or loses its application", async () => {
+      const app = { name: "broken", namespace: "shop" };
+      const withApps = (...added: object[]) => ({ agents: { controller, injection }, apps: [orders, ...added] });
+      const broken = buildAppPod("broken");
+      await deploy(withApps(app));
+      await applyInjection(stack.kube, [{ ...app, drainSeconds: undefined }]);
+      await stack.kube.apply([broken]);
+      await stack.reportReady(broken.metadata, false);
+
+      match(await deploy(withApps({ ...app, preset: "spring" })), /warning: .* Recreate these pods .*: shop\/broken/);
+      match(await deploy(withApps()), /warning: .* unready pods without the label .*: shop\/broken/);
+
+      await stack.kube.objects.delete(broken);
       await deploy({ agents: { injection }, apps: [orders] });
     });
 

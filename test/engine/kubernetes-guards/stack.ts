@@ -1,3 +1,4 @@
+import { CoreV1Api } from "@kubernetes/client-node";
 import { readFileSync, writeFileSync } from "fs";
 import { Project, requirePulumi } from "../../support/engine/project";
 import { formatStackInit } from "../../support/engine/vault";
@@ -14,6 +15,8 @@ export interface GuardedStack {
   readonly configure: (settings: object) => void;
   /** Runs `pulumi up` with these settings, which must succeed. @returns its output */
   readonly deploy: (settings: object) => Promise<string>;
+  /** Sets a pod's Ready condition, as its kubelet would. */
+  readonly reportReady: (pod: { namespace: string; name: string }, isReady: boolean) => Promise<void>;
   readonly whileUnreachable: (work: () => Promise<void>) => Promise<void>;
 }
 
@@ -74,6 +77,12 @@ export function useGuardedStack(): GuardedStack {
     deploy(settings) {
       configure(settings);
       return project.expectSuccess(project.up);
+    },
+    async reportReady({ namespace, name }, isReady) {
+      const core = kube.kubeconfig.makeApiClient(CoreV1Api);
+      const conditions = [{ type: "Ready", status: isReady ? "True" : "False" }];
+      const body = [{ op: "add", path: "/status/conditions", value: conditions }];
+      await core.patchNamespacedPodStatus({ namespace, name, body });
     },
     whileUnreachable(work) {
       writeKubeconfig(`https://${reservePrefix()}.1:6443`);

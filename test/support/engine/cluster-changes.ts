@@ -192,7 +192,7 @@ export function testClusterChanges(getCluster: () => TestCluster): void {
     // No pod runs here. Without the first guard, removing the cache fails the update where Consul's validation would.
     configure("consul:agents", { extraConfig: { gossip_lan: { probe_interval: "soon" } } });
     const program = join(project.workDir, "stacks/consul.ts");
-    writeFileSync(program, readFileSync(program, "utf8").replace("createCachePreflight(settings)", "undefined"));
+    writeFileSync(program, readFileSync(program, "utf8").replace("createCachePreflight(cluster)", "undefined"));
     match(await project.expectFailure(project.up), /would remove the node-local cache/);
     project.loadProgram(programDir);
     match(await exportState(), /probe_interval/);
