@@ -123,7 +123,15 @@ export const podMetadata = (pods: string) => ({
   podAnnotations: podAnnotations.default({}).describe(`Annotations to add to ${pods}.`),
 });
 
-export const resources = (defaults: { cpu: string; memory: string; memoryLimit: string }) =>
+interface ResourceDefaults {
+  readonly cpu: string;
+  readonly memory: string;
+  readonly memoryLimit: string;
+  /** For a default request that has been raised. The component must then lower it to the limit. */
+  readonly allowsLowerCpuLimit?: true;
+}
+
+export const resources = (defaults: ResourceDefaults) =>
   z
     .strictObject({
       requests: z
@@ -148,6 +156,7 @@ export const resources = (defaults: { cpu: string; memory: string; memoryLimit: 
         for (const resource of ["cpu", "memory"] as const) {
           const limit = limits[resource];
           if (limit === undefined || parseQuantity(requests[resource]) <= parseQuantity(limit)) continue;
+          if (resource === "cpu" && defaults.allowsLowerCpuLimit && requests.cpu === defaults.cpu) continue;
           report(
             ["limits", resource],
             `must be at least requests.${resource} (${requests[resource]}): Kubernetes rejects a pod whose request exceeds its limit`,

@@ -11,12 +11,15 @@ import {
   cacheStartupProbe,
 } from "../../lib/node-cache/config";
 import { KubernetesAgentsSettings, Settings } from "../../settings";
+import { parseQuantity } from "../../settings/kubernetes-values";
 import { parseDuration } from "../../settings/values";
 import { createDaemonSetRollout } from "./agent-rollout";
 import { buildFieldRefEnvVar } from "./app-environment";
 import { ClusterAccess } from "./cluster";
 import { createComponent, createNodeLocalService, createServiceAccount, skipAwait } from "./objects";
 import { buildNodeAffinity, buildPodMetadata, buildPodSpec, buildTmpMount, createConfigMount, Mount } from "./pod";
+
+type Resources = KubernetesAgentsSettings["cache"]["resources"];
 
 /** Consul's longest blocking query: ten minutes, plus up to a sixteenth of that. */
 const drainSeconds = 640;
@@ -80,7 +83,7 @@ function buildCachePodSpec(
     imagePullPolicy: "IfNotPresent",
     command: [...cacheCommand],
     env: [buildFieldRefEnvVar("HOST_IP", "status.hostIP")],
-    resources: cache.resources,
+    resources: fitCpuRequest(cache.resources),
     mounts,
     startupProbe: {
       exec: { command: [...cacheStartupProbe] },
@@ -101,4 +104,11 @@ function buildCachePodSpec(
       affinity: { nodeAffinity: buildNodeAffinity() },
     },
   });
+}
+
+/** A stack may have a CPU limit from a release whose default request was lower. */
+function fitCpuRequest({ requests, limits }: Resources): Resources {
+  const { cpu: limit = requests.cpu } = limits;
+  const cpu = parseQuantity(limit) < parseQuantity(requests.cpu) ? limit : requests.cpu;
+  return { requests: { ...requests, cpu }, limits };
 }

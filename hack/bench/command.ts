@@ -12,6 +12,7 @@ import type { Progress } from "../../cli/tools/progress";
 import { formatCatalog, selectEntries } from "../catalog";
 import { ReportSection, writeReport } from "../html-report";
 import { plotLeaderFailure, plotServicePropagation } from "../pictures/plots";
+import { benchmarkCache } from "./cache";
 import { benchmarkCommands } from "./commands";
 import { benchmarkController } from "./controller";
 import { benchmarkFailover } from "./failover";
@@ -86,6 +87,10 @@ const benchmarks: Readonly<Record<string, Benchmark>> = {
   controller: {
     title: "one replica on Node 24, with 5,000 simulated pods on 200 nodes, in 20 namespaces",
     run: async () => ({ text: await benchmarkController(progress) }),
+  },
+  cache: {
+    title: "the node-local cache and its agent under load, on a node with one core",
+    run: withConsul(async (binary) => ({ text: await benchmarkCache(binary, progress) })),
   },
   rollout: {
     title: "draining 200 scripted pods on four agents, compared with an earlier controller",

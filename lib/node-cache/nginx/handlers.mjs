@@ -7,6 +7,7 @@ import registration from "./registration.mjs";
 import sequence from "./sequence.mjs";
 import store from "./store.mjs";
 import timeouts from "./timeouts.mjs";
+import token from "./token.mjs";
 import writes from "./writes.mjs";
 
 /** The shortest pause of a watch that is polled. A random part of as much again spreads the polls out. */
@@ -55,6 +56,7 @@ function closesOnError(lookup) {
 /** @param {NginxHTTPRequest} request */
 async function route(request) {
   request.variables.position = sequence.next();
+  token.move(request);
 
   const lookup = lookups.parse(request);
   // The store must be able to read the answer.

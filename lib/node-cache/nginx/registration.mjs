@@ -10,10 +10,12 @@ const heartbeatPath = /^\/v1\/agent\/check\/(pass|warn|fail|update)\//;
 /** Routes a write to `/v1/agent/`. @param {NginxHTTPRequest} request @returns {string} a location */
 function admit(request) {
   // Other pods send heartbeats all the time, for their own checks.
-  const scope = heartbeatPath.test(request.uri) ? request.remoteAddress : "node";
+  const isHeartbeat = heartbeatPath.test(request.uri);
+  const scope = isHeartbeat ? request.remoteAddress : "node";
   if (ngx.shared.registrations.has(`resending ${scope}`)) return "@close";
 
   ngx.shared.registrations.set(`latest ${scope}`, Number(request.variables.position));
+  if (isHeartbeat) return "@heartbeat";
   return registrationPath.test(request.uri) ? "@register" : "@forward";
 }
 

@@ -18,22 +18,18 @@ function extract(request) {
   return { uri: urls.formatWithout(url, ["token"]), token: decodeURIComponent(value) };
 }
 
-/** @param {NginxHTTPRequest} request @returns {string} empty if the agent gets the client's URI */
-function getAgentUri(request) {
-  const extracted = extract(request);
-  return extracted === undefined ? "" : extracted.uri;
-}
-
 /**
- * Consul uses the first that is not empty: the first parameter, the first X-Consul-Token, then Authorization.
- * @param {NginxHTTPRequest} request @returns {string} for X-Consul-Token
+ * Sets $agent_token, and $agent_uri unless the agent gets the client's URI. Consul uses the first token that is not empty:
+ * the first parameter, the first X-Consul-Token, then Authorization.
+ * @param {NginxHTTPRequest} request @returns {string} nothing, for `js_set`
  */
-function getAgentToken(request) {
-  const extracted = extract(request);
-  if (extracted !== undefined && extracted.token !== "") return extracted.token;
-
+function move(request) {
+  const extracted = extract(request) || { uri: "", token: "" };
   const header = request.rawHeadersIn.find((candidate) => candidate[0].toLowerCase() === "x-consul-token");
-  return header === undefined ? "" : header[1];
+
+  request.variables.agent_uri = extracted.uri;
+  request.variables.agent_token = extracted.token || (header === undefined ? "" : header[1]);
+  return "";
 }
 
-export default { getAgentUri, getAgentToken };
+export default { move };

@@ -19,6 +19,7 @@ import { writeFiles } from "../project/files";
 import { eventually } from "../harness/health";
 
 export interface RunningCache {
+  readonly workerPid: number;
   /** Everything that nginx has logged. */
   readLog(): string;
   /** The peak resident memory of the worker process, in MiB. */
@@ -55,11 +56,12 @@ export async function startCache(hostIp: string, config: CacheConfig): Promise<R
   await eventually("nginx has not started", async () => nginx.exitCode ?? (await probe()));
   if (nginx.exitCode !== null) throw new Error(`nginx failed: ${log}`);
 
+  const workerPid = Number(execFileSync("pgrep", ["--parent", String(nginx.pid)], { encoding: "utf8" }));
   return {
+    workerPid,
     readLog: () => log,
     readPeakMemory() {
-      const worker = execFileSync("pgrep", ["--parent", String(nginx.pid)], { encoding: "utf8" }).trim();
-      return Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${worker}/status`, "utf8"))?.[1]) / 1024;
+      return Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${workerPid}/status`, "utf8"))?.[1]) / 1024;
     },
     async stop(signal = "SIGTERM") {
       nginx.kill(signal);
