@@ -1,19 +1,13 @@
-import { formatMissingTokenWarning } from "../../lib/consul/acl/without-token";
-import { formatDocsPath } from "../../lib/util/hints";
 import type { Stack } from "../deployment/stack";
 import { Finding, withRunbook } from "../report/finding";
-import type { AddOnHealth } from "./add-ons";
-import { findAgentProblems } from "./agents";
-import { estimateCreationTime, Expiration, findKeyProblems, listKeys } from "./keys";
-import { findPeerProblems, listPeersToConnect, PeerStatus } from "./peers";
-import { AgentSummary, QueryResults } from "./query";
-import type { QuorumState } from "./quorum";
-import type { RemovedNodes } from "./removed-nodes";
-import { buildReplicaStatus, findReplicaProblems, ReplicaListing, ReplicaStatus } from "./replica";
-import { findUnsyncedServiceProblems, listRotationToDos } from "./rotations";
-import { evaluateRunningConfig } from "./running-config";
-import { evaluateServers, listMissingPackages, listPendingReboots, ServerStatus } from "./servers";
-import { buildSnapshotStatus, findSnapshotProblems, SnapshotStatus } from "./snapshots";
+import { Evidence, Observations, problemChecks, ProblemCheck, toDoChecks } from "./checks";
+import { Expiration, listKeys } from "./cluster/keys";
+import type { PeerStatus } from "./cluster/peers";
+import type { AgentSummary } from "./cluster/query";
+import type { QuorumState } from "./cluster/quorum";
+import { buildReplicaStatus, ReplicaStatus } from "./cluster/replica";
+import { evaluateServers, ServerStatus } from "./cluster/servers";
+import { buildSnapshotStatus, SnapshotStatus } from "./cluster/snapshots";
 
 // `status --json` prints the interface below, so its field names are part of the public API.
 
@@ -53,90 +47,33 @@ export interface Status {
 }
 
 /**
- * Evaluates the health of a deployment. Pure.
+ * Runs every check. Pure.
  * @param stack the stack that manages the servers
  * @param now when the last response arrived
  * @param namedStack the stack that the user named, which may have only agents
  */
 export function evaluateHealth(
   stack: Stack,
-  results: QueryResults & {
-    readonly replica?: ReplicaListing | undefined;
-    readonly cache?: AddOnHealth;
-    readonly controller?: AddOnHealth;
-    readonly injection?: AddOnHealth;
-    readonly rollout?: AddOnHealth;
-    readonly removedNodes?: RemovedNodes;
-  },
+  observed: Observations,
   now: Date,
   namedStack: Stack = stack,
 ): { status: Status; findings: Finding[] } {
-  const { outputs } = stack;
-  const { migration, certificates, datacenter, version, backups } = stack.settings;
+  const { migration, datacenter, version, backups } = stack.settings;
 
-  const { servers, quorum, voters, problems: serverProblems } = evaluateServers(stack, results.servers, now);
-  const runningConfig = evaluateRunningConfig(stack, results.servers);
-  const keys = listKeys(outputs, now);
-  const snapshots = backups && buildSnapshotStatus(backups, results.servers, now);
-  const replica = results.replica && buildReplicaStatus(results.replica, now);
-
+  const report = evaluateServers(stack, observed.servers, now);
+  const { servers, quorum, voters } = report;
   const leader = servers.find(({ role }) => role === "leader")?.name;
-  const { peers = [] } = results;
-  const { conflicts = [], failures = [], omissions = [] } = results.consistency ?? {};
+  const keys = listKeys(stack.outputs, now);
+  const snapshots = backups && buildSnapshotStatus(backups, observed.servers, now);
+  const replica = observed.replica && buildReplicaStatus(observed.replica, now);
+  const { peers = [] } = observed;
 
-  let { agents } = results;
-  const toDo = listPeersToConnect(stack, peers);
-  toDo.push(...listRotationToDos([stack, namedStack], results.unsynced), ...omissions, ...runningConfig.omissions);
-  toDo.push(...(results.cache?.toDo ?? []), ...(results.controller?.toDo ?? []), ...(results.removedNodes?.toDo ?? []));
-  toDo.push(
-    ...(results.injection?.toDo ?? []),
-    ...(results.rollout?.toDo ?? []),
-    ...listMissingPackages(results.servers),
-  );
-  toDo.push(...listPendingReboots(servers, stack));
-  if (migration && !("problem" in agents)) {
-    // During a migration, instances can still be deregistered without a token, so none is orphaned.
-    agents = { ...agents, abandoned: [] };
-    if (agents.withoutToken.length > 0) toDo.push(formatMissingTokenWarning(agents.withoutToken));
-    toDo.push(...(results.tokenUncertainty ?? []));
-  }
+  // During a migration, instances can still be deregistered without a token, so none is orphaned.
+  const agents = migration && !("problem" in observed.agents) ? { ...observed.agents, abandoned: [] } : observed.agents;
 
-  // The time of the last snapshot is stored in Consul, and reading it needs a leader.
-  const snapshotProblems =
-    backups && snapshots && quorum === "held"
-      ? findSnapshotProblems(snapshots, backups, estimateCreationTime(outputs), now)
-      : [];
-  const replicaProblems =
-    backups && replica ? findReplicaProblems(replica, backups, estimateCreationTime(outputs), now) : [];
-  const agentsRunbook =
-    quorum === "lost" ? formatDocsPath("runbooks/quorum-lost.md") : formatDocsPath("runbooks/agents-missing.md");
-  const problems = [
-    ...(results.dataProblems ?? []),
-    ...withRunbook(formatDocsPath("runbooks/quorum-lost.md#if-a-lost-server-returns"), conflicts),
-    ...serverProblems,
-    // A problem of the servers already explains why they cannot be compared.
-    ...withRunbook(formatDocsPath("runbooks/server-down.md"), serverProblems.length === 0 ? failures : []),
-    ...withRunbook(formatDocsPath("runbooks/rollout-blocked.md"), results.rollout?.problems ?? []),
-    ...runningConfig.problems,
-    ...findKeyProblems(keys, certificates.warnDays),
-    ...withRunbook(formatDocsPath("runbooks/snapshots-failing.md"), snapshotProblems),
-    ...withRunbook(formatDocsPath("operations/multi-region.md"), replicaProblems),
-    ...withRunbook(
-      formatDocsPath("runbooks/peering-unhealthy.md"),
-      findPeerProblems(stack, peers, leader !== undefined),
-    ),
-    ...withRunbook(agentsRunbook, findAgentProblems(agents, version, namedStack, results.removedNodes?.names)),
-    ...withRunbook(
-      formatDocsPath("runbooks/agents-missing.md#repair-the-node-local-cache"),
-      results.cache?.problems ?? [],
-    ),
-    ...withRunbook(
-      formatDocsPath("reference/controller.md#while-the-controller-is-down"),
-      results.controller?.problems ?? [],
-    ),
-    ...withRunbook(formatDocsPath("reference/injection.md"), results.injection?.problems ?? []),
-    ...withRunbook(formatDocsPath("operations/rotate.md"), findUnsyncedServiceProblems(results.unsynced)),
-  ];
+  const evidence = { stack, namedStack, now, observed, report, leader, keys, snapshots, replica, peers, agents };
+  const problems = problemChecks.flatMap((check) => findProblems(check, evidence));
+  const toDo = toDoChecks.flatMap((find) => find(evidence));
 
   const status: Status = {
     stack: namedStack.name,
@@ -150,7 +87,7 @@ export function evaluateHealth(
     version,
     leader,
     quorum,
-    split: conflicts.length > 0,
+    split: (observed.consistency?.conflicts ?? []).length > 0,
     voters,
     servers,
     keys,
@@ -160,4 +97,8 @@ export function evaluateHealth(
     agents,
   };
   return { status, findings: problems };
+}
+
+function findProblems(check: ProblemCheck, evidence: Evidence): readonly Finding[] {
+  return "runbook" in check ? withRunbook(check.runbook, check.find(evidence)) : check.diagnose(evidence);
 }

@@ -1,11 +1,11 @@
 import { styleText } from "util";
 import { formatTable } from "../framework/output";
 import type { Status } from "./evaluate";
-import type { Expiration } from "./keys";
-import { formatOrphanedInstances } from "./orphaned-instances";
-import { formatPeer } from "./peers";
-import type { ReplicaStatus } from "./replica";
-import type { ServerStatus } from "./servers";
+import type { Expiration } from "./cluster/keys";
+import { formatOrphanedInstances } from "./cluster/orphaned-instances";
+import { formatPeer } from "./cluster/peers";
+import type { ReplicaStatus } from "./cluster/replica";
+import type { ServerStatus } from "./cluster/servers";
 
 type Style = "green" | "red" | "bold";
 

@@ -96,6 +96,8 @@ export interface Blocker {
   readonly message: string;
   /** What an operator can do if the problem does not resolve by itself. */
   readonly hint?: string | undefined;
+  /** Set if the general runbooks for a server that is down do not cover the cause. */
+  readonly runbook?: string;
 }
 
 export interface QuorumPassed {
@@ -150,31 +152,39 @@ export const serverConnectivityHint =
 
 const diskAndNetworkHint = `check that its disk is neither full nor slow, and that ${serverConnectivityHint}`;
 const journalHint = "check its logs with `journalctl -u consul -u consul-disk`";
-const brokenDiskHint = `check \`dmesg\` on its host, and repair or replace the disk (${formatDocsPath("runbooks/disk-full.md")})`;
+const diskRunbook = formatDocsPath("runbooks/disk-full.md");
+const unmountedRunbook = formatDocsPath("runbooks/troubleshooting.md#the-data-disk-is-not-mounted");
+const brokenDisk = {
+  hint: `check \`dmesg\` on its host, and repair or replace the disk (${diskRunbook})`,
+  runbook: diskRunbook,
+};
 
 /** Why Consul does not respond on a running host, by `Sample.unit`. */
 const unitStateDiagnoses: Readonly<Record<string, Omit<Blocker, "server">>> = {
-  "start-pre": { message: "is installing Consul", hint: journalHint },
+  "start-pre": { message: "is installing Consul", hint: journalHint, runbook: formatDocsPath("runbooks/troubleshooting.md#consul-cannot-be-installed") },
   "auto-restart": { message: "has Consul in a restart loop", hint: journalHint },
   "crash-loop": {
     message: "has Consul in a restart loop",
     hint: `correct or revert the change that caused this, or ${journalHint}`,
   },
-  dead: { message: "has not started Consul yet", hint: journalHint },
+  dead: { message: "has not started Consul yet", hint: journalHint, runbook: formatDocsPath("runbooks/troubleshooting.md#consul-does-not-start-on-a-server") },
   unmounted: {
     message: "cannot use its data disk",
-    hint: `attach the correct disk, or repair or erase this one (${formatDocsPath("runbooks/troubleshooting.md#the-data-disk-is-not-mounted")})`,
+    hint: `attach the correct disk, or repair or erase this one (${unmountedRunbook})`,
+    runbook: unmountedRunbook,
   },
   "disk-full": {
     message: "was stopped because its data disk is full",
-    hint: `free space or inodes, or expand the disk; Consul then starts automatically (${formatDocsPath("runbooks/disk-full.md")})`,
+    hint: `free space or inodes, or expand the disk; Consul then starts automatically (${diskRunbook})`,
+    runbook: diskRunbook,
   },
-  "disk-read-only": { message: "was stopped because its data disk is read-only", hint: brokenDiskHint },
-  "disk-error": { message: "was stopped because writes to its data disk fail", hint: brokenDiskHint },
-  "disk-hung": { message: "was stopped because writes to its data disk hang", hint: brokenDiskHint },
+  "disk-read-only": { message: "was stopped because its data disk is read-only", ...brokenDisk },
+  "disk-error": { message: "was stopped because writes to its data disk fail", ...brokenDisk },
+  "disk-hung": { message: "was stopped because writes to its data disk hang", ...brokenDisk },
   stuck: {
     message: "was stopped because it did not store the Raft log",
-    hint: `check Consul's log for errors from Raft; Consul restarts within 5 minutes (${formatDocsPath("runbooks/disk-full.md")})`,
+    hint: `check Consul's log for errors from Raft; Consul restarts within 5 minutes (${diskRunbook})`,
+    runbook: diskRunbook,
   },
   recovering: {
     message: "is stopped for a recovery",
@@ -189,6 +199,7 @@ const unitStateDiagnoses: Readonly<Record<string, Omit<Blocker, "server">>> = {
     hint:
       "the image's cloud-init cannot read the user data (see `cloud-init status --long`); " +
       "use a different consul:servers.imageId, or set servers.metadataTokens to optional",
+    runbook: formatDocsPath("runbooks/troubleshooting.md#an-instance-has-no-consul-units"),
   },
 };
 
@@ -438,11 +449,11 @@ function mergeByServer(problems: readonly Blocker[], servers: readonly Server[])
     const serverProblems = problems.filter(({ server }) => server === name);
     const messages = new Set(serverProblems.map((problem) => problem.message));
 
-    const specificHint = serverProblems.find((problem) => problem.hint !== undefined)?.hint;
+    const specific = serverProblems.find((problem) => problem.hint !== undefined);
     const restartCommand = servers.find((server) => server.name === name)?.host?.restartCommand;
     const restartHint = restartCommand === undefined ? undefined : `restart it: \`${restartCommand}\``;
 
-    return { server: name, message: [...messages].join(", "), hint: specificHint ?? restartHint };
+    return { server: name, hint: restartHint, ...specific, message: [...messages].join(", ") };
   });
 }
 

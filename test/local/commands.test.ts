@@ -2,7 +2,7 @@ import { deepEqual, equal, match, ok } from "assert/strict";
 import { copyFileSync } from "fs";
 import { writeFile } from "fs/promises";
 import { join } from "path";
-import { formatOrphanedInstances } from "../../cli/health/orphaned-instances";
+import { formatOrphanedInstances } from "../../cli/health/cluster/orphaned-instances";
 import { programDir } from "../../cli/project/paths";
 import { eventually, waitUntilHealthy } from "../support/harness/health";
 import { supportsLeadershipTransfer } from "../../lib/consul/versions/releases";

@@ -1,6 +1,6 @@
 import { deepEqual } from "assert/strict";
 import { openDeployment } from "../../cli/deployment/deployment";
-import { listInstances } from "../../cli/health/query-registrations";
+import { listInstances } from "../../cli/health/applications/query-registrations";
 import { useCluster } from "../support/local/cluster";
 
 describe("what the commands around the controller need from Consul", function () {

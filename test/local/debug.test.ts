@@ -2,11 +2,13 @@ import { deepEqual, equal, match, ok } from "assert/strict";
 import { execFileSync, spawn } from "child_process";
 import { randomUUID } from "crypto";
 import { once } from "events";
-import { appendFileSync, existsSync, readdirSync, readFileSync, statSync } from "fs";
+import { appendFileSync, existsSync, readdirSync, readFileSync, rmSync, statSync } from "fs";
 import { tmpdir } from "os";
 import { join } from "path";
 import { createDebugCommand } from "../../cli/commands/debug/command";
+import { createStatusCommand } from "../../cli/commands/status/command";
 import { programDir } from "../../cli/project/paths";
+import { eventually } from "../support/harness/health";
 import { useCluster } from "../support/local/cluster";
 import { runCommand } from "../support/cli/run-command";
 
@@ -28,6 +30,24 @@ describe("npm run debug against a local cluster", function () {
   }
 
   const listStagingDirectories = () => readdirSync(tmpdir()).filter((name) => name.startsWith("consul-debug-"));
+
+  it("has the same status as `status --json`", async () => {
+    const file = join(directory, "status.tar.gz");
+    // These change from one second to the next.
+    const parseStable = (json: string): unknown =>
+      JSON.parse(json, (key, value: unknown) => (["diskFree", "daysLeft"].includes(key) ? undefined : value));
+
+    await eventually("the two differ", async () => {
+      let printed = "";
+      const write = (text: string) => void (printed += text);
+      await runCommand(createStatusCommand(), ["local", ...options, "--json"], write, () => undefined);
+      rmSync(file, { force: true });
+      await run("--output", file);
+
+      const bundled = execFileSync("tar", ["-xOzf", file, "status/status.json"], { encoding: "utf8" });
+      deepEqual(parseStable(bundled), parseStable(printed));
+    });
+  });
 
   it("archives the logs and state of every server, with secrets redacted", async () => {
     type State = { resources: Record<string, { outputs: { privateKeyPem?: string; result?: string } }> };

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from "timers/promises";
 import { createStatusCommand } from "../../cli/commands/status/command";
 import { Deployment, openDeployment } from "../../cli/deployment/deployment";
 import type { Status } from "../../cli/health/evaluate";
-import { queryRemovedNodes } from "../../cli/health/removed-nodes";
+import { queryRemovedNodes } from "../../cli/health/cluster/removed-nodes";
 import { programDir } from "../../cli/project/paths";
 import { waitUntilHealthy } from "../support/harness/health";
 import { testedVersion } from "../support/runner/consul-binary";

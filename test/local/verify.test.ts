@@ -17,7 +17,7 @@ import {
 } from "../../cli/commands/verify/application";
 import { cleanUp } from "../../cli/commands/verify/cleanup";
 import { Context, sendOne } from "../../cli/commands/verify/context";
-import { selectEndpoint } from "../../cli/health/endpoints";
+import { selectEndpoint } from "../../cli/health/applications/endpoints";
 import { runLabel, TestPod } from "../../cli/commands/verify/pods";
 import { probePorts } from "../../cli/commands/verify/ports";
 import { createRunName } from "../../cli/commands/verify/run-name";

@@ -5,11 +5,8 @@ import { Host } from "../../../lib/transport/transport";
 import type { Deployment } from "../../deployment/deployment";
 import { findLogFile } from "../../deployment/hints";
 import type { Servers } from "../../deployment/servers/servers";
-import { queryCaches } from "../../health/cache";
-import { queryControllers } from "../../health/controller";
-import { evaluateHealth } from "../../health/evaluate";
+import { collectStatus } from "../../health/collect";
 import { formatStatus } from "../../health/format";
-import { queryServers } from "../../health/query";
 import { BundleBuilder } from "./bundle-builder";
 import { collectFromKubernetes } from "./kubernetes";
 
@@ -49,9 +46,7 @@ export async function collectDebugBundle(
   bundle.files.set("machines.json", formatJson(hosts));
 
   await bundle.runStep("status", async () => {
-    const [cache, controller] = await Promise.all([queryCaches(deployment), queryControllers(deployment)]);
-    const results = { ...(await queryServers(serversDeployment)), cache, controller };
-    const { status } = evaluateHealth(serversDeployment, results, new Date(), deployment);
+    const { status } = await collectStatus(deployment, { servers: serversDeployment });
     bundle.files.set("status.txt", formatStatus(status));
     bundle.files.set("status.json", formatJson(status));
   });

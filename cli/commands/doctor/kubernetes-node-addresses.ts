@@ -2,7 +2,7 @@
 
 import { listAgentAddresses } from "../../../lib/kubernetes/node";
 import { cidrContains } from "../../../lib/util/ip";
-import { formatAgentList } from "../../health/agents";
+import { formatAgentList } from "../../health/cluster/agents";
 import { fail, Finding, ok } from "../../report/finding";
 import { readAllowedNodeCidrs } from "./allowed-node-cidrs";
 import { requireSettings } from "./context";

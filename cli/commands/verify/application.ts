@@ -5,7 +5,7 @@ import { ConsulError, parseResponse, Request } from "../../../lib/consul/api/cli
 import { formatDocsPath } from "../../../lib/util/hints";
 import { AppEndpoint } from "../../../lib/apps/endpoint";
 import { Context, retryCheck, sendOne } from "./context";
-import { selectEndpoint } from "../../health/endpoints";
+import { selectEndpoint } from "../../health/applications/endpoints";
 import { findServiceAddress } from "./kubernetes";
 import type { TestPod } from "./pods";
 import { probePorts } from "./ports";

@@ -1,5 +1,5 @@
 import { listFollowedNamespaces } from "../../../settings/controller";
-import { inspectController } from "../../health/controller";
+import { inspectController } from "../../health/add-ons/controller";
 import { hasFailure } from "../../report/finding";
 import { Context, retryUntil } from "./context";
 import { fail, formatNames, HopCheck, pass, warn } from "./report";

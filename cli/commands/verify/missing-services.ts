@@ -1,4 +1,4 @@
-import { compareRegistrations } from "../../health/query-registrations";
+import { compareRegistrations } from "../../health/applications/query-registrations";
 import type { Cluster } from "./context";
 import { HopCheck, pass, warn } from "./report";
 

@@ -9,7 +9,7 @@ import { isPodReady, Pod } from "../../../lib/kubernetes/pod";
 import { buildTemporaryJob, listWarnings } from "../../../lib/kubernetes/temporary-job";
 import { Agent } from "./agents";
 import { Context, retryUntil } from "./context";
-import { selectEndpoint } from "../../health/endpoints";
+import { selectEndpoint } from "../../health/applications/endpoints";
 import { listPods } from "./kubernetes";
 import { HopCheck, fail, formatNames, pass } from "./report";
 import { runLifetimeSeconds } from "./run-name";

@@ -19,7 +19,7 @@ import { cleanUp } from "./cleanup";
 import { Context, retryUntil, Cluster } from "./context";
 import { checkController } from "./controller";
 import { checkAgentDns, checkClusterDns } from "./dns";
-import { listEndpoints } from "../../health/endpoints";
+import { listEndpoints } from "../../health/applications/endpoints";
 import { checkInjection } from "./injection";
 import { readClusterTime } from "./kubernetes";
 import { checkApplications } from "./missing-services";

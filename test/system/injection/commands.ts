@@ -2,7 +2,7 @@
 import type { V1Pod } from "@kubernetes/client-node";
 import { deepEqual, equal, match, rejects } from "assert/strict";
 import { checkInjection } from "../../../cli/commands/verify/injection";
-import { queryPolicies } from "../../../cli/health/injection";
+import { queryPolicies } from "../../../cli/health/add-ons/injection";
 import { appLabel } from "../../../lib/apps/injection";
 import { connectToApi, KubernetesApi } from "../../../lib/kubernetes/api";
 import { describeBlockers } from "../../../lib/kubernetes/restart";

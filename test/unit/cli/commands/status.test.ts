@@ -5,6 +5,7 @@ import { EventEmitter, once } from "events";
 import { mkdirSync, writeFileSync } from "fs";
 import { basename, delimiter, join } from "path";
 import { createStatusCommand } from "../../../../cli/commands/status/command";
+import type { Observations } from "../../../../cli/health/checks";
 import { evaluateHealth } from "../../../../cli/health/evaluate";
 import { formatStatus } from "../../../../cli/health/format";
 import {
@@ -12,10 +13,9 @@ import {
   parseAgentSummary,
   parseServerFacts,
   QueriedServer,
-  QueryResults,
   ServerFacts,
-} from "../../../../cli/health/query";
-import { findRemovedNodes } from "../../../../cli/health/removed-nodes";
+} from "../../../../cli/health/cluster/query";
+import { findRemovedNodes } from "../../../../cli/health/cluster/removed-nodes";
 import { createDeployment } from "../../../../cli/deployment/deployment";
 import { readStack, Stack } from "../../../../cli/deployment/stack";
 import { generatePrivateKey, issueSelfSignedCert } from "../../../../cli/local-cluster/certificates";
@@ -98,13 +98,22 @@ describe("evaluating the status of a deployment", () => {
     abandoned: [],
   };
 
+  const healthyAddOn = { problems: [], toDo: [] };
+
   interface Overrides {
     readonly sample?: (sample: MutableSample, name: string) => void;
     readonly server?: (server: QueriedServer) => Partial<QueriedServer>;
     readonly facts?: (name: string) => Partial<ServerFacts>;
     readonly agents?: Partial<AgentSummary> | { readonly problem: string };
   }
-  const buildResults = ({ sample, server, facts, agents }: Overrides = {}): QueryResults => ({
+  const buildResults = ({ sample, server, facts, agents }: Overrides = {}): Observations => ({
+    replica: undefined,
+    rollout: healthyAddOn,
+    cache: healthyAddOn,
+    controller: healthyAddOn,
+    injection: healthyAddOn,
+    removedNodes: { names: [], toDo: [] },
+    registrations: [],
     servers: createProbedServers(sample).map(({ name, view }) => {
       const healthy: QueriedServer = {
         name,
@@ -218,6 +227,43 @@ describe("evaluating the status of a deployment", () => {
     match(toDo.join("\n"), /^install nftables on consul-2, or/m);
     deepEqual(problems, []);
   });
+
+  it("keeps the order of its problems and of what is left to do", () => {
+    const report = (name: string) => ({ problems: [name], toDo: [name] });
+    const observed: Observations = {
+      ...buildResults({ agents: { failed: ["node-1"] }, facts: () => ({ needsReboot: true, lacksNftables: true }) }),
+      dataProblems: [{ status: "fail", message: "data" }],
+      consistency: { conflicts: ["split"], failures: ["comparison"], omissions: ["comparison"] },
+      rollout: report("rollout"),
+      cache: report("cache"),
+      controller: report("controller"),
+      injection: report("injection"),
+      removedNodes: { names: [], toDo: ["nodes"] },
+      registrations: ["registrations"],
+    };
+
+    const { problems, toDo } = evaluateHealth(stack, observed, now).status;
+
+    const abbreviate = (messages: readonly string[]) => messages.map((message) => message.split(" ")[0]).join(" ");
+    equal(abbreviate(problems), "data split comparison rollout agents cache controller injection");
+    equal(abbreviate(toDo), "comparison cache controller nodes injection rollout install reboot registrations");
+  });
+
+  const bootRunbooks = {
+    "start-pre": "troubleshooting.md#consul-cannot-be-installed",
+    dead: "troubleshooting.md#consul-does-not-start-on-a-server",
+    unmounted: "troubleshooting.md#the-data-disk-is-not-mounted",
+    absent: "troubleshooting.md#an-instance-has-no-consul-units",
+    "crash-loop": "server-down.md",
+  };
+  for (const [unit, runbook] of Object.entries(bootRunbooks)) {
+    it(`names the runbook that covers the boot state ${unit}`, () => {
+      const down = { leader: null, health: null, raft: null, members: null, self: null, unit };
+      const results = buildResults({ sample: (sample, name) => void (name === "consul-2" && Object.assign(sample, down)) });
+
+      equal(evaluateHealth(stack, results, now).status.runbooks[0], `docs/runbooks/${runbook}`);
+    });
+  }
 
   it("names the runbook of each problem", () => {
     const listRunbooks = (overrides: Overrides): string[] => {

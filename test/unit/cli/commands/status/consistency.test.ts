@@ -1,5 +1,5 @@
 import { deepEqual, match } from "assert/strict";
-import { Consistency, queryConsistency } from "../../../../../cli/health/consistency";
+import { Consistency, queryConsistency } from "../../../../../cli/health/cluster/consistency";
 import type { Transport } from "../../../../../lib/transport/transport";
 import { createProbedServers, SampleModifier } from "../../../../support/fixtures/quorum-samples";
 

@@ -1,5 +1,5 @@
 import { deepEqual, match } from "assert/strict";
-import { findPeerProblems, listPeersToConnect, PeerStatus, queryPeers } from "../../../../../cli/health/peers";
+import { findPeerProblems, listPeersToConnect, PeerStatus, queryPeers } from "../../../../../cli/health/cluster/peers";
 import type { Stack } from "../../../../../cli/deployment/stack";
 import type { CommandResult } from "../../../../../lib/transport/transport";
 

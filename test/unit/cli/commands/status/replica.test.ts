@@ -8,7 +8,7 @@ import {
   findReplicaProblems,
   queryReplica,
   ReplicaListing,
-} from "../../../../../cli/health/replica";
+} from "../../../../../cli/health/cluster/replica";
 import { FakeCloud } from "../../../../../cli/offline/fake-cloud";
 import { parseSettings } from "../../../../../settings";
 import { readClusterArgs } from "../../../../support/program/cluster-args";

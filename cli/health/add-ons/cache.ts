@@ -1,0 +1,82 @@
+import { AgentDaemonSet, DaemonSetRef } from "../../../lib/update/agents/daemon-set";
+import type { RolloutState } from "../../../lib/update/agents/plan";
+import type { AgentPod } from "../../../lib/update/agents/pod-status";
+import { connectToApi, hasStatus, KubernetesApi } from "../../../lib/kubernetes/api";
+import { buildLabels } from "../../../lib/kubernetes/labels";
+import { cacheName } from "../../../lib/node-cache/config";
+import { Pending, poll } from "../../../lib/util/poll";
+import { isCacheEnabled } from "../../../settings/node-cache";
+import type { Deployment } from "../../deployment/deployment";
+import { formatDeployHint } from "../../deployment/hints";
+import { AddOnHealth, mergeHealth, queryAgentStacks } from "./add-ons";
+import { formatAgentList } from "../cluster/agents";
+
+const maxStartSeconds = 120;
+const missingPodRetries = 5;
+
+/** Checks the cache of a stack, and those of the stacks whose agents join its servers. Never rejects. */
+export async function queryCaches(deployment: Deployment): Promise<AddOnHealth> {
+  return mergeHealth([await queryCache(deployment), await queryAgentStacks(deployment, "cache", queryCache)]);
+}
+
+/** Never rejects. What cannot be checked is no problem, because `status` must work without a route to Kubernetes. */
+export async function queryCache(deployment: Deployment): Promise<AddOnHealth> {
+  if (!isCacheEnabled(deployment.settings)) return { problems: [], toDo: [] };
+
+  try {
+    const cluster = await deployment.kubernetes();
+    const ref = { namespace: cluster.namespace, name: cacheName, labels: buildLabels("cache") };
+    return await inspectCachePods(await connectToApi(cluster), ref);
+  } catch (error) {
+    if (hasStatus(error, 404)) {
+      const hint = formatDeployHint(deployment, "--refresh");
+      return { problems: [`the DaemonSet ${cacheName} does not exist; ${hint}`], toDo: [] };
+    }
+    return { problems: [], toDo: [`cannot check the node-local cache: ${(error as Error).message}`] };
+  }
+}
+
+/** A node that the autoscaler has just added must first pull the image. */
+export function isStarting(pod: AgentPod | undefined): boolean {
+  if (pod === undefined || pod.wasReady || pod.overdue) return false;
+  return ["starting", "unready"].includes(pod.phase) && pod.ageSeconds < maxStartSeconds;
+}
+
+/** Just after a node has joined or its pod was deleted, the DaemonSet's status and its pods disagree for a moment. */
+async function readSettledState(api: KubernetesApi, ref: DaemonSetRef, intervalMs: number): Promise<RolloutState> {
+  // A reused AgentDaemonSet would watch, which needs another permission.
+  const read = () => new AgentDaemonSet(api, ref).readServingPods();
+  const check = async (): Promise<RolloutState | Pending> => {
+    const state = await read();
+    return state.missingPods === 0 ? state : new Pending("pods are missing");
+  };
+  return poll(check, { timeoutMs: Infinity, maxAttempts: missingPodRetries, intervalMs, onTimeout: read });
+}
+
+/** Leaves out nodes that are NotReady or being removed, which get no applications. */
+export async function inspectCachePods(api: KubernetesApi, ref: DaemonSetRef, intervalMs = 2000): Promise<AddOnHealth> {
+  const { agents, missingPods, revision } = await readSettledState(api, ref, intervalMs);
+  const caches = agents.filter(({ nodeReady, leaving }) => nodeReady && leaving !== true);
+  const starting = caches.filter(({ pod }) => isStarting(pod)).map(({ node }) => node);
+  const unready = caches.filter(({ pod }) => pod?.phase !== "ready" && !isStarting(pod)).map(({ node }) => node);
+  const outdated = caches.filter(({ pod }) => pod?.phase === "ready" && pod.revision !== revision);
+
+  const kubectl = `kubectl -n ${ref.namespace}`;
+  const listPods = `${kubectl} get pods -l app.kubernetes.io/component=cache -o wide`;
+  const problems: string[] = [];
+  const toDo: string[] = [];
+
+  if (outdated.length > 0) {
+    toDo.push(`the cache rollout has not finished on ${outdated.length} of the nodes; check \`${listPods}\``);
+  }
+  if (starting.length > 0) toDo.push(`the cache is still starting on ${formatAgentList(starting)}`);
+  if (unready.length > 0) {
+    problems.push(`nodes have no ready cache: ${formatAgentList(unready)}; check \`${listPods}\``);
+  }
+  if (missingPods > 0) {
+    problems.push(
+      `the cache has no pod on ${missingPods} of the nodes; check \`${kubectl} describe daemonset ${cacheName}\``,
+    );
+  }
+  return { problems, toDo };
+}

@@ -1,0 +1,57 @@
+import { admissionGroup, findInjectionApiProblem, getPolicyName } from "../../../lib/apps/injection";
+import { connectToApi, hasStatus, KubernetesApi } from "../../../lib/kubernetes/api";
+import { listInjectedApps } from "../../../settings/injection";
+import type { Deployment } from "../../deployment/deployment";
+import { AddOnHealth, mergeHealth, queryAgentStacks } from "./add-ons";
+
+/** Checks the admission policies of a stack, and those of the stacks whose agents join its servers. Never rejects. */
+export async function queryInjection(deployment: Deployment): Promise<AddOnHealth> {
+  return mergeHealth([await queryPolicies(deployment), await queryAgentStacks(deployment, "injection", queryPolicies)]);
+}
+
+export async function queryPolicies({
+  settings,
+  kubernetes,
+}: Pick<Deployment, "settings" | "kubernetes">): Promise<AddOnHealth> {
+  const { agents } = settings;
+  if (agents?.platform !== "kubernetes" || listInjectedApps(settings).length === 0) return { problems: [], toDo: [] };
+
+  try {
+    const cluster = await kubernetes();
+    const api = await connectToApi(cluster);
+    const name = getPolicyName(cluster.namespace);
+    const { apiVersion } = agents.injection;
+
+    const missing = await listMissingKinds(api, name, apiVersion);
+    if (missing.length === 0) return { problems: [], toDo: [] };
+
+    const problem =
+      (await findInjectionApiProblem(api, apiVersion)) ??
+      `the admission policy ${name} lacks its ${missing.join(", ")}, so a labelled pod is denied, or starts ` +
+        "without Consul. Run `pulumi up --refresh`";
+    return { problems: [problem], toDo: [] };
+  } catch (error) {
+    // The objects are cluster-scoped, so a role for Consul's namespace cannot read them.
+    return { problems: [], toDo: [`cannot check the admission policies: ${(error as Error).message}`] };
+  }
+}
+
+async function listMissingKinds(api: KubernetesApi, name: string, apiVersion: string): Promise<string[]> {
+  const collections = {
+    MutatingAdmissionPolicy: `${apiVersion}/mutatingadmissionpolicies`,
+    MutatingAdmissionPolicyBinding: `${apiVersion}/mutatingadmissionpolicybindings`,
+    ValidatingAdmissionPolicy: "v1/validatingadmissionpolicies",
+    ValidatingAdmissionPolicyBinding: "v1/validatingadmissionpolicybindings",
+  };
+  const missing: string[] = [];
+
+  for (const [kind, collection] of Object.entries(collections)) {
+    try {
+      await api("GET", `/apis/${admissionGroup}/${collection}/${name}`);
+    } catch (error) {
+      if (!hasStatus(error, 404)) throw error;
+      missing.push(kind);
+    }
+  }
+  return missing;
+}

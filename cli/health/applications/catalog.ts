@@ -1,0 +1,64 @@
+// What `status` compares: the service instances in the catalog, and the pods in Kubernetes.
+
+import type { V1Pod } from "@kubernetes/client-node";
+import type { InjectedApp } from "../../../lib/apps/injection";
+import { listAppServices, listWritableServices } from "../../../lib/consul/acl/applications";
+import type { NamespaceConfig, ServicePatterns } from "../../../lib/controller/runtime/config";
+import { getAppSecretName } from "../../../lib/update/resource-names";
+import { groupBy } from "../../../lib/util/collections";
+import type { Settings } from "../../../settings";
+import { listPodSecrets } from "./pods";
+
+export type App = Pick<
+  NonNullable<Settings["apps"]>[number],
+  "name" | "namespace" | "services" | "preset" | "drainSeconds"
+>;
+
+export interface Instance {
+  readonly nodeAddress: string;
+  readonly service: string;
+  readonly id: string;
+  /** Empty if it is the node's address. */
+  readonly address: string;
+  readonly port: number;
+  readonly isPassing: boolean;
+  /** Whether Spring registered it with a TTL check, and no check sends it a request. */
+  readonly hasOnlySpringHeartbeat: boolean;
+}
+
+export interface Registrations {
+  readonly stackName: string;
+  readonly consulNamespace: string;
+  readonly apps: readonly App[];
+  /** The namespaces that the stack's controller follows. */
+  readonly followed: readonly NamespaceConfig[];
+  /** The applications that the admission policy connects. */
+  readonly injected: readonly InjectedApp[];
+  readonly instances: readonly Instance[];
+  /** The pods of all namespaces. */
+  readonly pods: readonly V1Pod[];
+}
+
+/** Why callers do not find an application, or one of its pods. */
+export interface AppFault {
+  readonly message: string;
+  readonly fix: string;
+}
+
+/** The services that it can register. */
+export function listServicePatterns(app: App): ServicePatterns {
+  return listWritableServices({ ...app, services: listAppServices(app) });
+}
+
+/** A pod is an application's if it has the token. An application without pods has no entry. */
+export function groupPodsByApp(apps: readonly App[], pods: readonly V1Pod[]): Map<App, V1Pod[]> {
+  const uses = pods.flatMap((pod) => [...new Set(listPodSecrets(pod))].map((secret) => ({ pod, secret })));
+  const usesBySecret = groupBy(uses, ({ pod, secret }) => `${pod.metadata?.namespace}/${secret}`);
+
+  return new Map(
+    apps.flatMap((app) => {
+      const ownUses = usesBySecret.get(`${app.namespace}/${getAppSecretName(app.name)}`);
+      return ownUses === undefined ? [] : [[app, ownUses.map(({ pod }) => pod)]];
+    }),
+  );
+}

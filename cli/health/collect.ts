@@ -1,0 +1,59 @@
+import { Deployment, openServersDeployment } from "../deployment/deployment";
+import type { Finding } from "../report/finding";
+import { queryCaches } from "./add-ons/cache";
+import type { Observations } from "./checks";
+import { queryControllers } from "./add-ons/controller";
+import { evaluateHealth, Status } from "./evaluate";
+import { queryInjection } from "./add-ons/injection";
+import { queryServers } from "./cluster/query";
+import { queryRegistrations } from "./applications/query-registrations";
+import { queryRemovedNodes } from "./cluster/removed-nodes";
+import { describeRecoveryPoint, queryReplica } from "./cluster/replica";
+import { queryServerRollout } from "./cluster/server-pods";
+import { evaluateServers } from "./cluster/servers";
+
+/**
+ * The only way to a deployment's status, for `status` and `debug`. Read-only.
+ * @param servers the deployment that manages the servers, if it is open already
+ * @throws if no server can be queried
+ */
+export async function collectStatus(
+  deployment: Deployment,
+  { servers, now = () => new Date() }: { servers?: Deployment; now?: (() => Date) | undefined } = {},
+): Promise<{ status: Status; findings: Finding[] }> {
+  servers ??= await openServersDeployment(deployment);
+
+  const observed = await observe(deployment, servers, now);
+  return evaluateHealth(servers, observed, now(), deployment);
+}
+
+async function observe(deployment: Deployment, servers: Deployment, now: () => Date): Promise<Observations> {
+  // These never reject, and run while the servers are sampled.
+  const replica = queryReplica(servers, deployment.options);
+  const cache = queryCaches(deployment);
+  const controller = queryControllers(deployment);
+  const injection = queryInjection(deployment);
+  const rollout = queryServerRollout(servers);
+
+  const responses = await queryServers(servers).catch(async (cause: unknown) => {
+    // If the region is down, the recovery point is what decides the next step.
+    const recoveryPoint = describeRecoveryPoint(await replica, now());
+    if (recoveryPoint === undefined) throw cause;
+    throw new Error(`${(cause as Error).message}\n${recoveryPoint}`, { cause });
+  });
+
+  const failedAgents = "failed" in responses.agents ? responses.agents.failed : [];
+  // Reading the catalog needs a leader.
+  const hasQuorum = evaluateServers(servers, responses.servers, now()).quorum === "held";
+
+  return {
+    ...responses,
+    removedNodes: await queryRemovedNodes(servers, deployment, failedAgents),
+    replica: await replica,
+    cache: await cache,
+    controller: await controller,
+    injection: await injection,
+    rollout: await rollout,
+    registrations: hasQuorum ? await queryRegistrations(deployment, servers) : [],
+  };
+}
