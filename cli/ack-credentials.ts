@@ -1,5 +1,5 @@
 // A client-go credential plugin: prints the caller's credentials for an ACK cluster. Pulumi's Kubernetes provider runs
-// it (components/kubernetes/ack-kubeconfig.ts). Its path and its arguments are in users' state, so they must not change.
+// it (components/kubernetes/cluster/ack-kubeconfig.ts). Its path and its arguments are in users' state, so they must not change.
 import { getKubeconfig } from "../lib/alicloud/ack-queries";
 import { createCloudApi } from "../lib/alicloud/api";
 import { renderExecCredential } from "../lib/kubernetes/kubeconfig";

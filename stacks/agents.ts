@@ -1,8 +1,8 @@
 import * as pulumi from "@pulumi/pulumi";
 import { describeAgent } from "../components/agent-node";
-import { createKubernetesAgents } from "../components/kubernetes/agents";
-import { createNodeCache } from "../components/kubernetes/cache";
-import { createClusterDns } from "../components/kubernetes/dns";
+import { createKubernetesAgents } from "../components/kubernetes/agents/agents";
+import { createNodeCache } from "../components/kubernetes/add-ons/cache";
+import { createClusterDns } from "../components/kubernetes/add-ons/dns";
 import { LocalNode } from "../components/local/nodes";
 import { deriveAgentNodeId } from "../lib/consul/config/node-config";
 import { getLocalLayout } from "../lib/consul/config/local-layout";

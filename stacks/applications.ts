@@ -1,17 +1,17 @@
 import * as pulumi from "@pulumi/pulumi";
-import { AccessTokens, TokenHolder } from "../components/kubernetes/access-tokens";
+import { AccessTokens, TokenHolder } from "../components/kubernetes/apps/access-tokens";
 import {
   buildAppAccess,
   buildAppEnvironment,
   buildControllerFields,
   createAccessConfigMaps,
   getProfile,
-} from "../components/kubernetes/app-environment";
-import { ClusterAccess } from "../components/kubernetes/cluster";
-import { createController } from "../components/kubernetes/controller";
-import { createInjection } from "../components/kubernetes/injection";
-import { createLoginConfigMaps, createLogins } from "../components/kubernetes/logins";
-import { createMonitoring } from "../components/kubernetes/monitoring";
+} from "../components/kubernetes/apps/app-environment";
+import { ClusterAccess } from "../components/kubernetes/cluster/cluster";
+import { createController } from "../components/kubernetes/add-ons/controller";
+import { createInjection } from "../components/kubernetes/apps/injection";
+import { createLoginConfigMaps, createLogins } from "../components/kubernetes/apps/logins";
+import { createMonitoring } from "../components/kubernetes/add-ons/monitoring";
 import { createSnapshotCronJob } from "../components/snapshots/cron-job";
 import { buildAppRules, listAppServices, metricsRules, snapshotRules } from "../lib/consul/acl/applications";
 import { controllerName } from "../lib/controller/files";

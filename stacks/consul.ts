@@ -1,20 +1,12 @@
 import * as pulumi from "@pulumi/pulumi";
 import { allowGossipFromServers } from "../components/ecs/security-group";
-import { createCachePreflight } from "../components/kubernetes/cache-guard";
-import { connectToCluster, getJobImage } from "../components/kubernetes/cluster";
-import { createClusterPreflight } from "../components/kubernetes/cluster-guard";
-import { createControllerPreflight } from "../components/kubernetes/controller-guard";
-import { listDeferredConfigMaps } from "../components/kubernetes/deferred-config-maps";
-import { createInjectionPreflight } from "../components/kubernetes/injection-guard";
-import { createNamespacePreflight } from "../components/kubernetes/namespace-guard";
-import { createTokenPreflight } from "../components/kubernetes/token-guard";
+import { listPreflights } from "../components/guards/list";
+import { connectToCluster, getJobImage } from "../components/kubernetes/cluster/cluster";
+import { listDeferredConfigMaps } from "../components/kubernetes/apps/deferred-config-maps";
 import { releaseLockAfter } from "../components/lifecycle";
-import { createIncompleteCreatePreflight } from "../components/incomplete-create-guard";
-import { createProtectionPreflight } from "../components/protection-guard";
-import { getOperation } from "../components/pulumi/run";
 import { failUpdateOnRejection } from "../components/pulumi/rejections";
 import { Scope } from "../components/scope";
-import { createUpdateGuard, Preflight } from "../components/update-guard";
+import { createUpdateGuard } from "../components/guards/update-guard";
 import { Cloud } from "../lib/alicloud/cloud";
 import { defaultClusterName } from "../lib/update/resource-names";
 import { createPodTransport } from "../lib/kubernetes/pod-transport";
@@ -28,7 +20,6 @@ import { protectData } from "./data-protection";
 import { buildDaysLeft, warnBeforeExpiry } from "./expiry";
 import { ConsulOutputs, outputsVersion } from "./outputs";
 import { createPeers } from "./peers";
-import { Servers } from "./server-types";
 import { createServers } from "./servers";
 import { Stack } from "./stack";
 
@@ -52,7 +43,7 @@ export function createConsulStack(
   const stack: Stack = { settings, scope, cluster, cloud, podTransportFactory };
 
   const servers = createServers(stack);
-  addPreflights(listPreflights(stack, servers));
+  addPreflights(listPreflights(settings, cluster, servers.preflight));
 
   const nodeSecurityGroupId = getNodeSecurityGroupId(settings);
   if (nodeSecurityGroupId !== undefined) allowGossipFromServers(scope, nodeSecurityGroupId, servers.addresses);
@@ -94,23 +85,4 @@ export function createConsulStack(
   };
   failUpdateOnRejection(stackOutputs);
   return stackOutputs;
-}
-
-function listPreflights({ settings, cluster }: Stack, servers: Servers): Preflight[] {
-  const hasServerPods = settings.servers?.platform === "kubernetes";
-  const inEveryOperation = hasServerPods && cluster ? [createClusterPreflight(settings, cluster.fingerprint)] : [];
-  if (getOperation() !== "update") return inEveryOperation;
-
-  return [
-    ...inEveryOperation,
-    cluster && settings.agents?.platform === "kubernetes" ? createCachePreflight(cluster) : undefined,
-    cluster && createInjectionPreflight(cluster),
-    cluster && createControllerPreflight(cluster),
-    cluster && createNamespacePreflight(cluster),
-    createTokenPreflight(settings, cluster),
-    createIncompleteCreatePreflight(settings),
-    servers.preflight,
-    // Last, because the others have more specific advice.
-    createProtectionPreflight(settings),
-  ].filter((preflight) => preflight !== undefined);
 }

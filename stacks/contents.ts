@@ -2,7 +2,7 @@ import * as pulumi from "@pulumi/pulumi";
 import { existsSync } from "fs";
 import { ContentsFolder } from "../components/contents/folder";
 import { ContentsSync } from "../components/contents/sync";
-import type { AccessTokens } from "../components/kubernetes/access-tokens";
+import type { AccessTokens } from "../components/kubernetes/apps/access-tokens";
 import { applyInPreviewToo } from "../components/lifecycle";
 import { createRunError } from "../components/pulumi/failure";
 import { resolveOutput } from "../components/pulumi/resolve-output";

@@ -1,6 +1,6 @@
 import * as pulumi from "@pulumi/pulumi";
-import { AccessTokens, TokenJobArgs } from "../components/kubernetes/access-tokens";
-import { ClusterAccess } from "../components/kubernetes/cluster";
+import { AccessTokens, TokenJobArgs } from "../components/kubernetes/apps/access-tokens";
+import { ClusterAccess } from "../components/kubernetes/cluster/cluster";
 import { createRandomToken } from "../components/random";
 import { buildAgentRules } from "../lib/consul/acl/objects";
 import { buildGrantObjects } from "../lib/consul/acl/applications";

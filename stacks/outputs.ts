@@ -1,8 +1,8 @@
 import * as pulumi from "@pulumi/pulumi";
-import { AppAccess, EnvVar, TokenReference, tokenVariables } from "../components/kubernetes/app-access";
+import { AppAccess, EnvVar, TokenReference, tokenVariables } from "../components/kubernetes/apps/app-access";
 import { createRunError, failUpdateIfUnhandled } from "../components/pulumi/failure";
 
-export { tokenEnvironment } from "../components/kubernetes/app-access";
+export { tokenEnvironment } from "../components/kubernetes/apps/app-access";
 export type {
   AppAccess,
   ContainerHooks,
@@ -10,7 +10,7 @@ export type {
   EnvVar,
   InitContainer,
   TokenReference,
-} from "../components/kubernetes/app-access";
+} from "../components/kubernetes/apps/app-access";
 
 /** When each credential expires or is due for rotation, in RFC 3339 format. Empty for a stack with existing servers. */
 export interface Expiry {

@@ -1,5 +1,5 @@
 import * as pulumi from "@pulumi/pulumi";
-import type { Preflight } from "../components/update-guard";
+import type { Preflight } from "../components/guards/update-guard";
 import type { UpdateLock } from "../lib/update/lock";
 import { Transport } from "../lib/transport/transport";
 import { ConsulOutputs } from "./outputs";

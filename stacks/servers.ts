@@ -1,7 +1,7 @@
 import * as pulumi from "@pulumi/pulumi";
 import { createEcsServers } from "../components/ecs/servers";
 import { checkRoomForRotation } from "../components/ecs/user-data";
-import { createKubernetesServers } from "../components/kubernetes/servers";
+import { createKubernetesServers } from "../components/kubernetes/servers/servers";
 import { createUpdateLock, onlyInUpdate } from "../components/lifecycle";
 import { LocalNode } from "../components/local/nodes";
 import { createRunError } from "../components/pulumi/failure";

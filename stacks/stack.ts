@@ -1,5 +1,5 @@
 import * as pulumi from "@pulumi/pulumi";
-import { ClusterAccess } from "../components/kubernetes/cluster";
+import { ClusterAccess } from "../components/kubernetes/cluster/cluster";
 import { Scope } from "../components/scope";
 import { Cloud } from "../lib/alicloud/cloud";
 import { StackName } from "../lib/consul/acl/applications";

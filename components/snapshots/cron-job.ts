@@ -6,10 +6,10 @@ import { ports } from "../../lib/consul/config/node-config";
 import { apiServiceName, podLayout } from "../../lib/pod/pod";
 import { readScript, stripComments } from "../../lib/consul/scripts";
 import { buildSnapshotArgs, formatCronSchedule, snapshotCronJob } from "../../lib/snapshots/snapshots";
-import { TokenReference } from "../kubernetes/app-access";
-import { ClusterAccess, getJobImage } from "../kubernetes/cluster";
-import { createComponent, createServiceAccount, skipAwait } from "../kubernetes/objects";
-import { buildPodMetadata, buildPodSpec, buildTmpMount, createConfigMount, Mount } from "../kubernetes/pod";
+import { TokenReference } from "../kubernetes/apps/app-access";
+import { ClusterAccess, getJobImage } from "../kubernetes/cluster/cluster";
+import { createComponent, createServiceAccount, skipAwait } from "../kubernetes/cluster/objects";
+import { buildPodMetadata, buildPodSpec, buildTmpMount, createConfigMount, Mount } from "../kubernetes/cluster/pod";
 import { BackupBucket, createBackupBucket, snapshotServiceAccount, stsAudience } from "./bucket";
 
 /** Where the Alibaba Cloud SDKs expect the RRSA token, and where ACK's own webhook mounts it. */

@@ -4,7 +4,7 @@ import { readFileSync, symlinkSync } from "fs";
 import { join } from "path";
 import { promisify } from "util";
 import { programDir } from "../../cli/project/paths";
-import { buildControllerFields } from "../../components/kubernetes/app-environment";
+import { buildControllerFields } from "../../components/kubernetes/apps/app-environment";
 import { sendTestAlert } from "../../lib/alerts/alerts";
 import { renderInstanceCommand } from "../../lib/consul/commands";
 import { region } from "../support/e2e/account";

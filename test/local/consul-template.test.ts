@@ -8,7 +8,7 @@ import { isDeepStrictEqual } from "util";
 import { parseAllDocuments } from "yaml";
 import { programDir } from "../../cli/project/paths";
 import { logToStderr } from "../../cli/tools/progress";
-import { EnvVar } from "../../components/kubernetes/app-access";
+import { EnvVar } from "../../components/kubernetes/apps/app-access";
 import { buildTool } from "../../hack/tools/build";
 import { buildAppRules, buildGrantObjects } from "../../lib/consul/acl/applications";
 import { buildAppEnv, expandEnvFrom, httpGet, Pod, resolvePodEnv } from "../support/local/app-pod";

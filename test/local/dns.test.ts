@@ -3,7 +3,7 @@ import { createSocket } from "dgram";
 import { decode, encode } from "dns-packet";
 import { once } from "events";
 import { setTimeout as sleep } from "timers/promises";
-import { renderStubDomain } from "../../components/kubernetes/stub-domain";
+import { renderStubDomain } from "../../components/kubernetes/add-ons/stub-domain";
 import { ports } from "../../lib/consul/config/node-config";
 import { useCluster } from "../support/local/cluster";
 import { coreDnsPort, startCoreDns } from "../support/local/coredns";

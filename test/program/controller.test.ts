@@ -6,7 +6,7 @@ import { parse } from "yaml";
 import { programDir } from "../../cli/project/paths";
 import { runFixture } from "../../cli/offline/fixtures";
 import { ProgramRun } from "../../cli/offline/run-program";
-import type { AppAccess } from "../../components/kubernetes/app-access";
+import type { AppAccess } from "../../components/kubernetes/apps/app-access";
 import { buildControllerRules } from "../../lib/controller/rules";
 import { listFollowedNamespaces } from "../../settings/controller";
 import { editConfigBlock } from "../support/program/edit";

@@ -1,6 +1,6 @@
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { runFixture } from "../../cli/offline/fixtures";
-import { renderStubDomain } from "../../components/kubernetes/stub-domain";
+import { renderStubDomain } from "../../components/kubernetes/add-ons/stub-domain";
 import { disableFeatures } from "../support/program/edit";
 
 const runWithDns = (dns: object, stack = "prod") =>

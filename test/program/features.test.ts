@@ -5,7 +5,7 @@ import { parse } from "yaml";
 import { FixtureProviders, prodServersOutputs, runFixture } from "../../cli/offline/fixtures";
 import { RegisteredResource } from "../../cli/offline/resource-recorder";
 import { ProgramRun } from "../../cli/offline/run-program";
-import { buildAppAccess } from "../../components/kubernetes/app-environment";
+import { buildAppAccess } from "../../components/kubernetes/apps/app-environment";
 import { resolveLink } from "../../hack/site/links";
 import { deriveAccessorId } from "../../lib/consul/acl/objects";
 import { getGrantOwner } from "../../lib/consul/acl/applications";

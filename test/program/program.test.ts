@@ -4,7 +4,7 @@ import { formatGoldenFile, readGoldenFile } from "../../cli/commands/preview/gol
 import { environments, FixtureProviders, prodServersOutputs, runFixture } from "../../cli/offline/fixtures";
 import { RegisteredResource } from "../../cli/offline/resource-recorder";
 import { stackConfig } from "../../cli/project/stack-file";
-import { createPlacementGuard } from "../../components/ecs/placement-guard";
+import { createPlacementGuard } from "../../components/guards/ecs-placement";
 import { EcsServersSettings } from "../../settings";
 import { runInitStack } from "../../hack/generate/init-stack";
 import { secretOutputs } from "../../stacks/outputs";

@@ -1,6 +1,6 @@
 import { deepEqual } from "assert/strict";
 import { runFixture } from "../../cli/offline/fixtures";
-import { isProtectedByDefault } from "../../components/protection-guard";
+import { isProtectedByDefault } from "../../components/guards/protection";
 import { getName, selectClusterState } from "../../lib/update/guards/state";
 import { applyToJson, Change } from "../support/program/setting-changes";
 

@@ -1,7 +1,7 @@
 import { deepEqual, equal, match, rejects, throws } from "assert/strict";
 import { toPolicyResource } from "../../cli/commands/preview/preview";
 import { runFixture } from "../../cli/offline/fixtures";
-import { createPlacementGuard } from "../../components/ecs/placement-guard";
+import { createPlacementGuard } from "../../components/guards/ecs-placement";
 import { zonesWithoutSystemDiskEncryption } from "../../lib/alicloud/regions";
 import { recommendedVersion } from "../../lib/consul/versions/releases";
 import { findViolations } from "../../policy/rules";

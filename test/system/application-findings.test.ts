@@ -4,9 +4,9 @@ import { deepEqual, doesNotMatch, equal, fail, match, ok, rejects } from "assert
 import { execFileSync } from "child_process";
 import { parse } from "yaml";
 import { checkApplications } from "../../cli/commands/verify/missing-services";
-import { tokenEnvironment } from "../../components/kubernetes/app-access";
-import { buildControllerFields } from "../../components/kubernetes/app-environment";
-import { containerHooks } from "../../components/kubernetes/app-hooks";
+import { tokenEnvironment } from "../../components/kubernetes/apps/app-access";
+import { buildControllerFields } from "../../components/kubernetes/apps/app-environment";
+import { containerHooks } from "../../components/kubernetes/apps/app-hooks";
 import { appLabel, roleLabel, workerRole } from "../../lib/apps/injection";
 import { listUnregisteredPods } from "../../lib/apps/unregistered-pods";
 import type { KubernetesApi } from "../../lib/kubernetes/api";

@@ -1,6 +1,6 @@
 import * as k8s from "@kubernetes/client-node";
 import { deepEqual, equal } from "assert/strict";
-import { renderStubDomain } from "../../components/kubernetes/stub-domain";
+import { renderStubDomain } from "../../components/kubernetes/add-ons/stub-domain";
 import { useCleanups } from "../support/runner/cleanup";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
 
@@ -8,7 +8,7 @@ const stub = renderStubDomain({ address: "10.96.0.53", port: 53 });
 const corefile = ".:53 {\n    errors\n    kubernetes cluster.local\n    forward . /etc/resolv.conf\n}\n";
 
 /**
- * Tests the ConfigMap patch of components/kubernetes/dns.ts on a real API server, and shows why it does not target the
+ * Tests the ConfigMap patch of components/kubernetes/add-ons/dns.ts on a real API server, and shows why it does not target the
  * Corefile.
  */
 describe("the CoreDNS ConfigMap patch", function () {

@@ -2,8 +2,8 @@
 import type { V1ValidatingAdmissionPolicy } from "@kubernetes/client-node";
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import fc from "fast-check";
-import { tokenEnvironment } from "../../components/kubernetes/app-access";
-import { buildControllerFields, buildFieldRefEnvVar } from "../../components/kubernetes/app-environment";
+import { tokenEnvironment } from "../../components/kubernetes/apps/app-access";
+import { buildControllerFields, buildFieldRefEnvVar } from "../../components/kubernetes/apps/app-environment";
 import { findInjectionApiProblem, getPolicyName } from "../../lib/apps/injection";
 import { connectToApi, KubernetesApi } from "../../lib/kubernetes/api";
 import { useCleanups } from "../support/runner/cleanup";

@@ -1,4 +1,4 @@
-import { dnsServiceName } from "../../../components/kubernetes/dns";
+import { dnsServiceName } from "../../../components/kubernetes/add-ons/dns";
 import { listObjects } from "../../../lib/kubernetes/list";
 import { formatDocsPath } from "../../../lib/util/hints";
 import { fail, Finding, ok, unknown, warn } from "../../report/finding";

@@ -1,5 +1,5 @@
 import { doesNotMatch, match } from "assert/strict";
-import { buildControllerFields } from "../../../components/kubernetes/app-environment";
+import { buildControllerFields } from "../../../components/kubernetes/apps/app-environment";
 import { expectRejection } from "../../support/engine/rejection";
 import { itInFullRun } from "../../support/runner/scope";
 import { GuardedStack } from "./stack";

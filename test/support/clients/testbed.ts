@@ -4,8 +4,8 @@
 import { ok } from "assert/strict";
 import { randomUUID } from "crypto";
 import { setTimeout as sleep } from "timers/promises";
-import { EnvVar, tokenEnvironment } from "../../../components/kubernetes/app-access";
-import { buildAppEnvironment } from "../../../components/kubernetes/app-environment";
+import { EnvVar, tokenEnvironment } from "../../../components/kubernetes/apps/app-access";
+import { buildAppEnvironment } from "../../../components/kubernetes/apps/app-environment";
 import { buildAppRules, listAppServices } from "../../../lib/consul/acl/applications";
 import { cacheEndpoint } from "../../../lib/apps/endpoint";
 import { apps } from "../../../settings/apps";

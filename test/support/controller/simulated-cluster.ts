@@ -3,7 +3,7 @@ import { once } from "events";
 import * as http from "http";
 import * as https from "https";
 import type { AddressInfo } from "net";
-import { buildHookVariables } from "../../../components/kubernetes/app-hooks";
+import { buildHookVariables } from "../../../components/kubernetes/apps/app-hooks";
 import { buildControllerFiles } from "../../../lib/controller/files";
 import type { PodObject } from "../../../lib/controller/runtime/pod-object";
 import { createCertificate } from "../alicloud/certificate";

@@ -1,7 +1,7 @@
 /** A cluster with Consul and the workload, ready for scenarios. */
 import { readFileSync } from "fs";
 import { setTimeout as sleep } from "timers/promises";
-import { ControllerFields } from "../../../components/kubernetes/app-access";
+import { ControllerFields } from "../../../components/kubernetes/apps/app-access";
 import { SpringDiscovery } from "../../../lib/apps/spring-environment";
 import { eventually } from "../harness/health";
 import { resolveTestedConsul, testedVersion } from "../runner/consul-binary";

@@ -1,6 +1,6 @@
 /** Deploys this program as two stacks with default settings: servers on ECS, and agents in Kubernetes. */
 import { equal } from "assert/strict";
-import { AppAccess, ControllerFields } from "../../../components/kubernetes/app-access";
+import { AppAccess, ControllerFields } from "../../../components/kubernetes/apps/app-access";
 import { testedVersion } from "../runner/consul-binary";
 import { region } from "./account";
 import { serverPlacements, vpcCidr } from "./cluster";

@@ -3,7 +3,7 @@ import { join } from "path";
 import { parse } from "yaml";
 import { programDir } from "../../../cli/project/paths";
 import { logToStderr } from "../../../cli/tools/progress";
-import { EnvVar } from "../../../components/kubernetes/app-access";
+import { EnvVar } from "../../../components/kubernetes/apps/app-access";
 import { buildExample, Example } from "../../../hack/tools/examples";
 import { expandEnvFrom, resolvePodEnv } from "./app-pod";
 import { launchPod } from "./conformance/example";

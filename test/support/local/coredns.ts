@@ -3,7 +3,7 @@ import { once } from "events";
 import { writeFileSync } from "fs";
 import { join } from "path";
 import { logToStderr } from "../../../cli/tools/progress";
-import { renderStubDomain } from "../../../components/kubernetes/stub-domain";
+import { renderStubDomain } from "../../../components/kubernetes/add-ons/stub-domain";
 import { buildTool } from "../../../hack/tools/build";
 import { ports } from "../../../lib/consul/config/node-config";
 

@@ -7,7 +7,7 @@ import { FixtureProviders, prodOutputs } from "../../../cli/offline/fixtures";
 import { ProgramRun, runProgram } from "../../../cli/offline/run-program";
 import { programDir } from "../../../cli/project/paths";
 import { stackConfig } from "../../../cli/project/stack-file";
-import { buildAppAccess, buildControllerFields } from "../../../components/kubernetes/app-environment";
+import { buildAppAccess, buildControllerFields } from "../../../components/kubernetes/apps/app-environment";
 import { createTempDir } from "../runner/temp-dir";
 
 function buildExampleAccess(app: string) {

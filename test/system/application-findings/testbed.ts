@@ -8,7 +8,7 @@ import { isDeepStrictEqual, promisify } from "util";
 import { checkInjection } from "../../../cli/commands/verify/injection";
 import type { Deployment } from "../../../cli/deployment/deployment";
 import { queryRegistrations } from "../../../cli/health/applications/query-registrations";
-import { listAccessConfigMaps } from "../../../components/kubernetes/app-environment";
+import { listAccessConfigMaps } from "../../../components/kubernetes/apps/app-environment";
 import { appLabel } from "../../../lib/apps/injection";
 import { buildAppRules, listAppServices } from "../../../lib/consul/acl/applications";
 import { connectToApi, KubernetesApi } from "../../../lib/kubernetes/api";

@@ -1,8 +1,8 @@
 // The only check that creates objects, so it runs only on request.
 
 import { randomBytes } from "crypto";
-import { getJobImage } from "../../../../components/kubernetes/cluster";
-import { buildNodeAffinity } from "../../../../components/kubernetes/pod";
+import { getJobImage } from "../../../../components/kubernetes/cluster/cluster";
+import { buildNodeAffinity } from "../../../../components/kubernetes/cluster/pod";
 import { hasStatus } from "../../../../lib/kubernetes/api";
 import { buildLabels } from "../../../../lib/kubernetes/labels";
 import { ObjectMeta } from "../../../../lib/kubernetes/pod";

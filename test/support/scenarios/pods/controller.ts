@@ -1,6 +1,6 @@
 /** Events in which the controller could do harm, or cannot work. `availability` repeats them without it. */
 import { setTimeout as sleep } from "timers/promises";
-import { tokenVariables } from "../../../../components/kubernetes/app-access";
+import { tokenVariables } from "../../../../components/kubernetes/apps/app-access";
 import { controllerName } from "../../../../lib/controller/files";
 import { waitForNode } from "../../e2e/cluster";
 import { isPodReady } from "../../e2e/kubectl";

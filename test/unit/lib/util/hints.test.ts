@@ -79,7 +79,7 @@ describe("hints", () => {
         "cli/framework/command.ts",
         "cli/main.ts",
         // Stack outputs and user data must not depend on the installation.
-        "components/kubernetes/stub-domain.ts",
+        "components/kubernetes/add-ons/stub-domain.ts",
         "lib/alerts/alerts.ts",
       ],
     );

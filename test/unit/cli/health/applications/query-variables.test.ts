@@ -2,7 +2,7 @@ import type { V1Pod } from "@kubernetes/client-node";
 import { deepEqual, doesNotMatch, equal, match } from "assert/strict";
 import type { Instance } from "../../../../../cli/health/applications/catalog";
 import { queryVariables } from "../../../../../cli/health/applications/query-variables";
-import { buildAppAccess, buildFieldRefEnvVar } from "../../../../../components/kubernetes/app-environment";
+import { buildAppAccess, buildFieldRefEnvVar } from "../../../../../components/kubernetes/apps/app-environment";
 import { agentEndpoint, cacheEndpoint } from "../../../../../lib/apps/endpoint";
 import { buildSpringPodVariables, springDiscoveryModes } from "../../../../../lib/apps/spring-environment";
 import { ApiError, KubernetesApi } from "../../../../../lib/kubernetes/api";

@@ -2,7 +2,7 @@ import type { V1Pod } from "@kubernetes/client-node";
 import { deepEqual, match } from "assert/strict";
 import type { Instance } from "../../../../../cli/health/applications/catalog";
 import { findWrongRegistrations } from "../../../../../cli/health/applications/registrations";
-import { tokenEnvironment } from "../../../../../components/kubernetes/app-access";
+import { tokenEnvironment } from "../../../../../components/kubernetes/apps/app-access";
 import { buildLabels } from "../../../../../lib/kubernetes/labels";
 
 const nodeAddress = "10.0.0.1";

@@ -1,0 +1,63 @@
+import { formatNames } from "../../lib/consul/migration/legacy-nodes";
+import type { KubernetesApi } from "../../lib/kubernetes/api";
+import { ObjectCache } from "../../lib/kubernetes/object-cache";
+import { hasPodEnded, isPodOutOfService, Pod } from "../../lib/kubernetes/pod";
+import { createLog, isUpdating } from "../lifecycle";
+import type { ClusterAccess } from "../kubernetes/cluster/cluster";
+import { connectForPreflight } from "./cluster";
+
+/** The removal of something that pods may need. */
+interface Removal {
+  /** Such as "this update would remove the controller". */
+  readonly change: string;
+  readonly namespaces: readonly string[];
+  readonly labelSelector?: string;
+  readonly overrideHint: string;
+}
+
+/** For a preflight. Leaves out pods that have ended or are terminating. */
+export function listAffectedPods(cluster: ClusterAccess, removal: Removal): Promise<Pod[]> {
+  const { change, namespaces, labelSelector, overrideHint } = removal;
+
+  return queryPods(cluster, `${change}, and cannot check whether pods there need it`, overrideHint, async (api) => {
+    const pods: Pod[] = [];
+    for (const namespace of namespaces) {
+      pods.push(...(await new ObjectCache<Pod>(api, `/api/v1/namespaces/${namespace}/pods`, labelSelector).poll()));
+    }
+    return pods.filter((pod) => !hasPodEnded(pod) && pod.metadata.deletionTimestamp === undefined);
+  });
+}
+
+/**
+ * A pod that is broken already is no reason to reject an update, which may be the revert that repairs it.
+ * @param hint what to do about such pods, for a warning
+ * @returns the other pods
+ */
+export function skipBrokenPods(pods: readonly Pod[], hint: string): Pod[] {
+  const broken = pods.filter(isPodOutOfService);
+  if (broken.length > 0) createLog().warn(`${hint}: ${formatPods(broken)}`);
+
+  return pods.filter((pod) => !broken.includes(pod));
+}
+
+/** @throws `problem` in an update, if the query fails. A preview only warns. */
+export async function queryPods<T>(
+  cluster: ClusterAccess,
+  problem: string,
+  overrideHint: string,
+  query: (api: KubernetesApi) => Promise<T[]>,
+): Promise<T[]> {
+  try {
+    return await query(await connectForPreflight(cluster));
+  } catch (error) {
+    const message = `${problem}: ${(error as Error).message}`;
+    if (isUpdating()) throw new Error(`${message}. Fix this and run \`pulumi up\` again. ${overrideHint}`);
+
+    createLog().warn(`${message}. The update checks again`);
+    return [];
+  }
+}
+
+export function formatPods(pods: readonly Pod[]): string {
+  return formatNames(pods.map(({ metadata }) => `${metadata.namespace}/${metadata.name}`));
+}

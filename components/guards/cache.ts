@@ -1,0 +1,61 @@
+// Running applications keep the cache's address until they are redeployed. So reverting the commit that enabled the
+// cache would cut all of them off from Consul. The agents' DaemonSet records that the cache is advertised, because a
+// delete hook or `protect` on the cache itself would also block `pulumi destroy`.
+import * as pulumi from "@pulumi/pulumi";
+import { formatLabelSelector } from "../../lib/kubernetes/api";
+import { buildLabels } from "../../lib/kubernetes/labels";
+import { ObjectCache } from "../../lib/kubernetes/object-cache";
+import { isPodOutOfService, Pod } from "../../lib/kubernetes/pod";
+import { formatDocsPath } from "../../lib/util/hints";
+import { cachePort } from "../../lib/node-cache/config";
+import { listStored } from "../../lib/update/guards/state";
+import { KubernetesAgentsSettings } from "../../settings";
+import { isCacheEnabled } from "../../settings/node-cache";
+import { resolveOutput } from "../pulumi/resolve-output";
+import type { Preflight } from "./update-guard";
+import type { ClusterAccess } from "../kubernetes/cluster/cluster";
+import { connectForPreflight } from "./cluster";
+
+type Annotations = Readonly<Record<string, string>>;
+
+const advertisedAnnotation = "consul-alicloud/cache-advertised";
+
+export function buildCacheAnnotations({ cache }: KubernetesAgentsSettings): Annotations {
+  return cache.enabled && cache.advertise ? { [advertisedAnnotation]: "true" } : {};
+}
+
+export function createCachePreflight(cluster: ClusterAccess): Preflight {
+  return {
+    triggers: { cache: isCacheEnabled(cluster.settings) },
+    check: (state) => checkCacheRemoval(cluster, { oldInputs: listStored(state, "DaemonSet", "agent")[0]?.inputs }),
+  };
+}
+
+/** For a `beforeUpdate` hook of the agents' DaemonSet. @throws if the update removes a cache that is advertised */
+export async function checkCacheRemoval(
+  cluster: ClusterAccess,
+  { oldInputs }: Pick<pulumi.ResourceHookArgs, "oldInputs">,
+): Promise<void> {
+  if (isCacheEnabled(cluster.settings)) return;
+
+  const deployed = oldInputs?.metadata as pulumi.Input<{ annotations?: Annotations } | undefined>;
+  const metadata = await resolveOutput(pulumi.output(deployed));
+  if (metadata?.annotations?.[advertisedAnnotation] === undefined) return;
+  if (await isCacheBroken(cluster).catch(() => false)) return;
+
+  throw new Error(
+    `this update would remove the node-local cache while applications are configured to use its port ${cachePort}. ` +
+      "First set consul:agents.cache to { enabled: true, advertise: false }, run `pulumi up`, and redeploy the " +
+      `applications (${formatDocsPath("reference/cache.md#disable-the-cache")})`,
+  );
+}
+
+/** As after the update that enabled it with an image that cannot be pulled. */
+async function isCacheBroken(cluster: ClusterAccess): Promise<boolean> {
+  const api = await connectForPreflight(cluster);
+  const { namespace } = await cluster.getKubectlOptions();
+
+  const selector = formatLabelSelector(buildLabels("cache"));
+  const pods = await new ObjectCache<Pod>(api, `/api/v1/namespaces/${namespace}/pods`, selector).poll();
+  return pods.length > 0 && pods.every(isPodOutOfService);
+}

@@ -1,0 +1,74 @@
+import { getInstanceLayout } from "../../lib/consul/config/instance-layout";
+import { ClusterState, findStoredInstance, listStored } from "../../lib/update/guards/state";
+import { checkLiveCluster, listCheckedValues } from "../../lib/update/servers";
+import { EcsServersSettings } from "../../settings";
+import { isUpdating } from "../lifecycle";
+import type { Preflight } from "./update-guard";
+import { readTags } from "../ecs/instance-diff";
+import type { Ownership } from "../ecs/ownership";
+import { PlacementGuard } from "./ecs-placement";
+import { describeRemovedInputs } from "../ecs/removed-inputs";
+import type { Renewals } from "../ecs/renewal";
+import { EcsRollout } from "../ecs/rollout";
+
+interface Parts {
+  readonly placement: PlacementGuard;
+  readonly rollout: EcsRollout;
+  readonly ownership: Ownership;
+  readonly renewals: Renewals;
+}
+
+/** The checks in the hooks of the security group and the instances. It also passes the state to the parts that need it. */
+export function createEcsPreflight(
+  { servers, roleName }: { readonly servers: EcsServersSettings; readonly roleName: unknown },
+  { placement, rollout, ownership, renewals }: Parts,
+): Preflight {
+  const { update } = rollout;
+  const instanceChargeType = servers.subscription && "PrePaid";
+  const wanted = servers.nodes.map(({ name, instanceType = servers.instanceType }) => ({
+    server: name,
+    inputs: { instanceType, instanceChargeType },
+  }));
+
+  async function check(state: ClusterState, changed: readonly string[]): Promise<void> {
+    await ownership.load(state);
+    if (!servers.subscription) await renewals.load(state, update.transport.names);
+
+    for (const warning of describeRemovedInputs(state, { keyName: servers.keyName, roleName }))
+      update.log.warn(warning);
+
+    placement.load(state);
+    const group = { oldInputs: listStored(state, "SecurityGroup", "sg")[0]?.inputs };
+    placement.check(group);
+
+    // A preview leaves the rest to the instances' hooks.
+    if (listStored(state, "Instance").length === 0 || changed.length === 0 || !isUpdating()) return;
+
+    // Only a server in gate.skip gets here. The gate then changes nothing, and checks that quorum does not depend on it.
+    for (const server of placement.listReplaced(group)) {
+      await update.gate.waitUntilSafeToStop(`cannot update ${server} (instance or disk replacement)`, server);
+    }
+
+    // The export may not show the result of `--refresh` yet, so ECS decides whether an instance exists and how it is
+    // paid for. If its API fails, the quorum gate reports that as soon as it matters.
+    const hosts = await update.transport.list().catch(() => []);
+
+    const deployed = wanted.flatMap(({ server, inputs }) => {
+      const instance = findStoredInstance(state, server);
+      const host = hosts.find((candidate) => candidate.name === server && candidate.status !== "missing");
+      // A lost server may be replaced instead of updated.
+      if (instance === undefined || host === undefined || update.gate.isSkipped(server)) return [];
+
+      const current = { ...instance.outputs, instanceChargeType: host.isSubscription ? "PrePaid" : "PostPaid" };
+      return [{ change: { server, inputs, state: current }, tags: readTags(instance.inputs ?? {}) }];
+    });
+
+    // The instance's hook prints the warnings.
+    for (const { change, tags } of deployed) await rollout.checkChange(change, tags, () => undefined);
+
+    const targets = deployed.map(({ tags }) => tags);
+    await checkLiveCluster(update, targets, getInstanceLayout(update.settings.version).dataDir);
+  }
+
+  return { triggers: { servers: [listCheckedValues(update), placement.tags, wanted] }, check, runsInPreview: "always" };
+}

@@ -1,0 +1,53 @@
+// What can reject an update before its first change. update-guard.ts runs these in order:
+//
+// 1. Originals that a failed update has marked for deletion (lib/update/guards/pending-deletions.ts).
+// 2. A setting that would move or delete what is deployed: the namespace, the volumes, the datacenter, the VPC, most
+//    servers, or an object that others use (settings/deployment-record.ts).
+// 3. The preflights below.
+//
+// Invalid settings fail earlier (settings/), and the quorum gate later, before each stop (lib/consul/quorum.ts).
+import type { Settings } from "../../settings";
+import type { ClusterAccess } from "../kubernetes/cluster/cluster";
+import { getOperation } from "../pulumi/run";
+import { createCachePreflight } from "./cache";
+import { createClusterPreflight } from "./cluster";
+import { createControllerPreflight } from "./controller";
+import { createIncompleteCreatePreflight } from "./incomplete-create";
+import { createInjectionPreflight } from "./injection";
+import { createNamespacePreflight } from "./namespace";
+import { createProtectionPreflight } from "./protection";
+import { createTokenPreflight } from "./token";
+import type { Preflight } from "./update-guard";
+
+/** @param servers that of their platform: ecs-servers.ts, or kubernetes/servers/rollout.ts */
+export function listPreflights(
+  settings: Settings,
+  cluster: ClusterAccess | undefined,
+  servers: Preflight | undefined,
+): Preflight[] {
+  // Server pods would move to another cluster.
+  const hasServerPods = settings.servers?.platform === "kubernetes";
+  const inEveryOperation = hasServerPods && cluster ? [createClusterPreflight(settings, cluster.fingerprint)] : [];
+  if (getOperation() !== "update") return inEveryOperation;
+
+  return [
+    ...inEveryOperation,
+    // Applications would lose the cache that they are configured for.
+    cluster && settings.agents?.platform === "kubernetes" ? createCachePreflight(cluster) : undefined,
+    // Labelled pods would lose their policy, or get a readiness gate that never opens (readiness-gate.ts).
+    cluster && createInjectionPreflight(cluster),
+    // Pods with the readiness gate would lose the controller.
+    cluster && createControllerPreflight(cluster),
+    // A namespace that the update writes to is missing.
+    cluster && createNamespacePreflight(cluster),
+    // Running pods would lose their token.
+    createTokenPreflight(settings, cluster),
+    // A create has failed halfway, and only a refresh can resume it.
+    createIncompleteCreatePreflight(settings),
+    // A change that servers cannot take: another zone or type, a downgrade, a skipped rotation, another log store, or a
+    // step of a migration that comes too early.
+    servers,
+    // A protected resource would be deleted. Last, because the others have more specific advice.
+    createProtectionPreflight(settings),
+  ].filter((preflight) => preflight !== undefined);
+}

@@ -1,0 +1,202 @@
+// A hook on a resource rejects a change only when that resource's turn has come, and only if no flag has left it out.
+// Without a preview, others have been replaced by then, and undoing the change would delete their originals. So every
+// resource waits for this guard.
+import * as pulumi from "@pulumi/pulumi";
+import { shortDigest } from "../../lib/consul/config/secrets";
+import { stableJson } from "../../lib/consul/node";
+import { checkPendingDeletions, Kept } from "../../lib/update/guards/pending-deletions";
+import { ClusterState } from "../../lib/update/guards/state";
+import { formatDocsPath } from "../../lib/util/hints";
+import { Settings } from "../../settings";
+import { listConflicts, listRecordEntries, mergeRecordWithState } from "../../settings/deployment-record";
+import { describeLostServices, listServiceEntries } from "../../settings/service-record";
+import { readClusterState } from "./cluster-state";
+import { createHook, createLog, isUpdating, reportRejection, stopWithRun } from "../lifecycle";
+import { createRunError } from "../pulumi/failure";
+import { getOperation, getRun } from "../pulumi/run";
+import { watchRegistration } from "../pulumi/rejections";
+import { resolveIfKnown } from "../pulumi/resolve-output";
+import { Scope } from "../scope";
+
+/** A check of the settings against the state, before the first change. */
+export interface Preflight {
+  /** What its result depends on. The names are stored in the state. No secrets. */
+  readonly triggers: Readonly<Record<string, pulumi.Input<unknown>>>;
+  /**
+   * Runs in every update. Must change nothing, and must not wait for a resource of the cluster.
+   * @param changed the names of the triggers that differ from the last update. Slow checks run only for those.
+   */
+  readonly check: (state: ClusterState, changed: readonly string[]) => unknown;
+  /** Whether it runs in a preview, if a trigger differs. If not, a resource's own hook does, and sees `--refresh` too. */
+  readonly runsInPreview?: boolean | "always";
+}
+
+export interface UpdateGuard {
+  /** Resources in this scope are registered only after every check has passed. */
+  readonly scope: Scope;
+  /** Call it while the program creates its resources, not from a callback. */
+  readonly addPreflights: (preflights: readonly Preflight[]) => void;
+  /** The state that the checks have passed with. Undefined if none needed it, or if it cannot be read. */
+  readonly deployed: Promise<ClusterState | undefined>;
+}
+
+/** What the last update stored in the guard's Stash. Empty for a new stack, one from before 0.3.0, and with `--replace`. */
+interface LastUpdate {
+  readonly stashId?: string;
+  readonly record: readonly string[];
+}
+
+interface Guarded {
+  readonly name: string;
+  readonly settings: Settings;
+  readonly vpc: pulumi.Output<string | undefined>;
+  readonly preflights: readonly Preflight[];
+}
+
+/** Fails an operation, before it changes anything, if it would delete or break something that is in use. */
+export function createUpdateGuard(settings: Settings, scope: Scope): UpdateGuard {
+  const { servers } = settings;
+  const preflights: Preflight[] = [];
+  const addPreflights = (added: readonly Preflight[]): void => void preflights.push(...added);
+  const { isMocked, resources } = getRun();
+  const record: pulumi.ResourceTransformation = ({ type, name, props }) =>
+    void resources.push({ cluster: scope.name, type, name, props });
+  // `npm start` has no Pulumi state.
+  if (servers?.platform === "local" && isMocked) {
+    return { scope: transformScope(scope, record), addPreflights, deployed: Promise.resolve(undefined) };
+  }
+
+  const vpc = pulumi.output(servers?.platform === "ecs" ? servers.vpcId : undefined);
+  const guard = getOperation() === "update" ? guardUpdate : guardOtherOperation;
+  const deployed = guard({ name: scope.name, settings, vpc, preflights }, scope);
+
+  const delays = isMocked ? [] : [delayUntil(deployed), watchRegistration];
+  return { scope: transformScope(scope, record, ...delays), addPreflights, deployed };
+}
+
+async function guardUpdate(guarded: Guarded, scope: Scope): UpdateGuard["deployed"] {
+  let verdict: UpdateGuard["deployed"] | undefined;
+  const decide = (last: LastUpdate) => (verdict ??= rejectOnError(scope, checkUpdate(guarded, last)));
+
+  // Unknown in a preview if one of its sources is, so that a saved plan does not fix a provisional value.
+  const triggers = Promise.resolve().then(() => guarded.preflights.map(({ triggers }) => triggers));
+  const record = pulumi.unsecret(pulumi.all([guarded.vpc, triggers]).apply(() => buildRecord(guarded)));
+
+  // The hook keeps the record of a rejected update out of the state. But it does not run if the record is the same, or if
+  // a flag such as `--target` leaves the Stash out, and `--continue-on-error` ignores it.
+  const last = await storeRecord(scope, record, decide);
+  return getRun().isMocked ? undefined : stopWithRun(() => decide(last));
+}
+
+/**
+ * A refresh or a destroy applies no settings, so they are not checked. The engine has to confirm that this is one: in an
+ * update, it would call the hook for this record, which differs from every stored one.
+ */
+async function guardOtherOperation({ name, preflights }: Guarded, scope: Scope): Promise<undefined> {
+  const mistake = new Error(
+    `this is an update, but the nearest process named pulumi runs a ${getOperation()}. Give the CLI a name that ` +
+      `starts with pulumi, and a path without spaces (${formatDocsPath("reference/pulumi-flags.md")})`,
+  );
+  let verdict: Promise<void> | undefined;
+  const reject = (): Promise<void> => (verdict ??= rejectOnError(scope, Promise.reject(mistake)));
+  const last = await storeRecord(scope, ["not an update"], reject);
+  await verdict;
+  if (preflights.length === 0) return;
+
+  const state = await readClusterState(name, last.stashId);
+  if (state) await rejectOnError(scope, runPreflights(preflights, state, last));
+}
+
+async function checkUpdate(guarded: Guarded, last: LastUpdate): UpdateGuard["deployed"] {
+  const { name, settings, vpc, preflights } = guarded;
+  const hasNewRecord = stableJson(last.record) !== stableJson(await buildRecord(guarded));
+  // A targeted update changes the state but not the record, so only a preview can rely on the record.
+  const mayConflict = hasNewRecord || isUpdating();
+  if (!mayConflict && !preflights.some(({ runsInPreview }) => runsInPreview === "always")) return undefined;
+
+  const isRequired = hasNewRecord && isUpdating();
+  const state = await readClusterState(name, last.stashId, { isRequired, warns: mayConflict });
+  if (mayConflict) {
+    if (state) checkPendingDeletions(state, describeKept(settings));
+
+    const conflicts = listConflicts(mergeRecordWithState(last.record, state), settings, await resolveIfKnown(vpc));
+    if (conflicts.length > 0) throw new Error(conflicts.join("\n"));
+
+    for (const warning of describeLostServices(last.record, settings)) createLog().warn(warning);
+  }
+
+  if (state) await runPreflights(preflights, state, last);
+  // A check that the end of the run has cut short may only have warned.
+  if (isUpdating()) getRun().signal.throwIfAborted();
+  return state;
+}
+
+async function runPreflights(preflights: readonly Preflight[], state: ClusterState, last: LastUpdate): Promise<void> {
+  for (const { triggers, check, runsInPreview } of preflights) {
+    const changed = [];
+    for (const [name, value] of Object.entries(triggers)) {
+      if (!last.record.includes(await formatTrigger(name, value))) changed.push(name);
+    }
+    const isPreviewed = runsInPreview === "always" || (runsInPreview && changed.length > 0);
+    if (isUpdating() || isPreviewed) await check(state, changed);
+  }
+}
+
+async function buildRecord({ settings, vpc, preflights }: Guarded): Promise<string[]> {
+  const triggers = preflights.flatMap((preflight) => Object.entries(preflight.triggers));
+  return [
+    ...listRecordEntries(settings, await resolveIfKnown(vpc)),
+    ...listServiceEntries(settings),
+    ...(await Promise.all(triggers.map(([name, value]) => formatTrigger(name, value)))),
+  ];
+}
+
+async function formatTrigger(name: string, value: pulumi.Input<unknown>): Promise<string> {
+  return `preflight ${name} ${shortDigest(stableJson([await resolveIfKnown(pulumi.output(value))]))}`;
+}
+
+/** @returns the last update, unless `beforeChange` was called with it */
+async function storeRecord(
+  scope: Scope,
+  input: pulumi.Input<string[]>,
+  beforeChange: (last: LastUpdate) => Promise<unknown>,
+): Promise<LastUpdate> {
+  const name = `${scope.name}-owned-objects`;
+  const hook = createHook(name, { check: ({ id, oldInputs }) => beforeChange(parseLastUpdate(id, oldInputs?.input)) });
+  const hooks = { beforeCreate: [hook], beforeUpdate: [hook] };
+  const stash = new pulumi.Stash(name, { input }, { ...scope.opts, hooks, transformations: [watchRegistration] });
+
+  return parseLastUpdate(await resolveIfKnown(stash.id), await resolveIfKnown(stash.input));
+}
+
+function parseLastUpdate(stashId: string | undefined, record: unknown): LastUpdate {
+  return stashId && Array.isArray(record) ? { stashId, record: record as string[] } : { record: [] };
+}
+
+function rejectOnError<T>({ name }: Scope, checked: Promise<T>): Promise<T> {
+  return checked.catch(async (error: unknown) => {
+    await reportRejection(name);
+    throw createRunError((error as Error).message);
+  });
+}
+
+/** A plain `dependsOn` would be stored in the state, where it would tie every resource to the Stash. */
+function delayUntil(approved: Promise<unknown>): pulumi.ResourceTransformation {
+  return ({ props, opts }) => {
+    const dependsOn = approved.then(() => opts.dependsOn ?? []) as Promise<pulumi.Resource[]>;
+    return { props, opts: { ...opts, dependsOn } };
+  };
+}
+
+function transformScope(scope: Scope, ...transformations: pulumi.ResourceTransformation[]): Scope {
+  return { ...scope, opts: { ...scope.opts, transformations } };
+}
+
+function describeKept({ cluster, servers, gate }: Settings): Kept {
+  const names = servers?.platform === "ecs" ? servers.nodes.map(({ name }) => name) : [];
+  return {
+    namespace: cluster?.namespace,
+    mayDeleteVolumes: gate.allowDeletion?.includes("server-volumes") ?? false,
+    servers: names.filter((name) => !gate.skip.includes(name)),
+  };
+}

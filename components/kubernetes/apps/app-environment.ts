@@ -1,0 +1,178 @@
+import { ConfigMap } from "@pulumi/kubernetes/core/v1/configMap";
+import * as pulumi from "@pulumi/pulumi";
+import { ports } from "../../../lib/consul/config/node-config";
+import {
+  buildSpringPodVariables,
+  buildSpringVariables,
+  configImportToken,
+  SpringDiscovery,
+  Variables,
+} from "../../../lib/apps/spring-environment";
+import { agentEndpoint, AppEndpoint, cacheEndpoint } from "../../../lib/apps/endpoint";
+import { readinessGate } from "../../../lib/controller/runtime/config";
+import { buildLabels } from "../../../lib/kubernetes/labels";
+import { getAppConfigMapName } from "../../../lib/update/resource-names";
+import type { Settings } from "../../../settings";
+import type { Scope } from "../../scope";
+import { AppAccess, ControllerFields, EnvVar, tokenEnvironment, TokenReference } from "./app-access";
+import { buildHookVariables, buildInitContainer, containerHooks } from "./app-hooks";
+import type { ClusterAccess } from "../cluster/cluster";
+
+/** Whom an environment is for. */
+export interface AppProfile {
+  /** The name in consul:apps. Undefined if any application may use the environment. */
+  readonly name?: string;
+  readonly springDiscovery: SpringDiscovery;
+}
+
+const defaultProfile: AppProfile = { springDiscovery: "none" };
+
+export function getProfile(settings: Settings, app?: Partial<AppProfile>): AppProfile {
+  return { name: app?.name, springDiscovery: app?.springDiscovery ?? settings.springDiscovery ?? "none" };
+}
+
+/** An environment variable that the downward API fills in. */
+export function buildFieldRefEnvVar(name: string, fieldPath: string): EnvVar {
+  return { name, valueFrom: { fieldRef: { fieldPath } } };
+}
+
+/**
+ * The environment variables that point a container at the agent on its own node. A service instance must be
+ * deregistered on the agent where it was registered, so the address is never a load balancer.
+ */
+export function buildAppEnvironment({ port }: AppEndpoint = agentEndpoint, app = defaultProfile): EnvVar[] {
+  return [
+    // Must come first: Kubernetes expands `$(HOST_IP)` only from earlier variables.
+    buildFieldRefEnvVar("HOST_IP", "status.hostIP"),
+    buildFieldRefEnvVar("POD_IP", "status.podIP"),
+    ...toEnvVars({ ...buildAgentVariables("$(HOST_IP)", port), ...buildDiscoveryVariables(app) }),
+  ];
+}
+
+function buildAgentVariables(agentHost: string, port: number): Variables {
+  return {
+    CONSUL_HTTP_ADDR: `http://${agentHost}:${port}`,
+    // For Spring Cloud Consul.
+    CONFIG_SERVICE_ENABLED: "true",
+    CONFIG_SERVICE_HOST: agentHost,
+    CONFIG_SERVICE_PORT: String(port),
+  };
+}
+
+function buildDiscoveryVariables({ name, springDiscovery }: AppProfile): Variables {
+  if (springDiscovery === "none") return {};
+  return { ...buildSpringPodVariables(springDiscovery, name), ...buildHookVariables() };
+}
+
+function toEnvVars(variables: Variables): EnvVar[] {
+  return Object.entries(variables).map(([name, value]) => ({ name, value }));
+}
+
+/** Combines a token reference with the environment variables of the application that uses the token. */
+export function buildAppAccess(token: TokenReference, endpoint = agentEndpoint, app = defaultProfile): AppAccess {
+  const isOutsideKubernetes = token.secretName === "";
+  if (isOutsideKubernetes) {
+    const variables = { ...buildAgentVariables("127.0.0.1", ports.http), ...buildSpringVariables(app.springDiscovery) };
+    return { ...token, environment: toEnvVars(variables) };
+  }
+
+  const environment = [...buildAppEnvironment(endpoint, app), ...tokenEnvironment(token)];
+  if (app.springDiscovery === "none") return { ...token, environment };
+
+  return {
+    ...token,
+    environment: [...environment, ...toEnvVars(configImportToken)],
+    hooks: containerHooks,
+    initContainer: buildInitContainer(environment),
+  };
+}
+
+export function buildControllerFields(drainSeconds: number): ControllerFields {
+  // The sleep counts against the grace period, so the application keeps Kubernetes' default for its own shutdown.
+  return {
+    pod: { readinessGates: [{ conditionType: readinessGate }], terminationGracePeriodSeconds: drainSeconds + 30 },
+    container: { lifecycle: { preStop: { sleep: { seconds: drainSeconds } } } },
+  };
+}
+
+/** A manifest may pass its token in a variable of its own, so only the mode for old versions overrides that. */
+function buildConfigMapVariables(app: AppProfile): Variables {
+  const needsImportToken = app.springDiscovery === "http-check" && app.name !== undefined;
+  return { ...buildDiscoveryVariables(app), ...(needsImportToken ? configImportToken : {}) };
+}
+
+export interface AccessConfigMap {
+  readonly resourceName: string;
+  readonly name: string;
+  readonly namespace: string;
+  readonly data: Variables;
+  /** Its application, if releases up to 0.5.0 did not create it with these settings. */
+  readonly addedFor?: string;
+}
+
+/**
+ * The ConfigMaps that manifests use in a `configMapRef`: `consul-access` in each application namespace, and
+ * `NAME-consul-access` for each application. Kubernetes does not expand `$(HOST_IP)` in ConfigMap values, so the
+ * address is a node-local Service.
+ */
+export function listAccessConfigMaps(settings: Settings, scope: Scope): AccessConfigMap[] {
+  const { agents, cluster, apps = [], logins } = settings;
+  if (agents?.platform !== "kubernetes" || cluster === undefined) return [];
+
+  const { service, port } = agents.cache.enabled && agents.cache.advertise ? cacheEndpoint : agentEndpoint;
+  const address = buildAgentVariables(`${service}.${cluster.namespace}.svc`, port);
+  const buildData = (app?: Partial<AppProfile>): Variables => ({
+    ...address,
+    ...buildConfigMapVariables(getProfile(settings, app)),
+  });
+
+  const setsSpringDiscovery = [settings, ...apps].some(({ springDiscovery }) => springDiscovery !== undefined);
+  const own = apps.flatMap(({ namespace, ...app }): AccessConfigMap[] => {
+    if (namespace === undefined) return [];
+
+    const names = { resourceName: `${scope.name}-app-access-${app.name}`, name: getAppConfigMapName(app.name) };
+    return [{ ...names, namespace, data: buildData(app), addedFor: setsSpringDiscovery ? undefined : app.name }];
+  });
+
+  const readers = [...own, ...(logins?.namespaces ?? []).map(({ namespace }) => ({ namespace, data: buildData() }))];
+  const shared = [...new Set(readers.map(({ namespace }) => namespace))].map((namespace) => ({
+    resourceName: `${scope.name}-access-${namespace}`,
+    name: "consul-access",
+    namespace,
+    // An exception for one application must also hold if it reads the shared ConfigMap.
+    data: intersect(readers.filter((reader) => reader.namespace === namespace).map(({ data }) => data)),
+  }));
+
+  return [...shared, ...own];
+}
+
+/**
+ * @param endpoint resolves once applications can use it
+ * @param deferred the names of those whose namespace is gone. A program cannot leave out a resource because of an
+ * output, so they wait in Consul's namespace.
+ */
+export function createAccessConfigMaps(
+  cluster: ClusterAccess,
+  endpoint: pulumi.Output<AppEndpoint>,
+  deferred: pulumi.Output<string[]> | undefined,
+): void {
+  const { scope, provider, settings } = cluster;
+  const ready = pulumi.all([cluster.namespace, endpoint, deferred]);
+
+  function selectNamespace({ name, namespace, addedFor }: AccessConfigMap): pulumi.Input<string> {
+    if (deferred === undefined || addedFor === undefined) return namespace;
+    return deferred.apply((names) => pulumi.output(names.includes(name) ? cluster.namespace : namespace));
+  }
+
+  for (const configMap of listAccessConfigMaps(settings, scope)) {
+    const metadata = { name: configMap.name, namespace: selectNamespace(configMap), labels: buildLabels("access") };
+    const data = ready.apply(() => configMap.data);
+    new ConfigMap(configMap.resourceName, { metadata, data }, { ...scope.opts, provider });
+  }
+}
+
+/** Returns the variables that have the same value in every set. */
+function intersect([first = {}, ...others]: readonly Variables[]): Variables {
+  const entries = Object.entries(first).filter(([name, value]) => others.every((other) => other[name] === value));
+  return Object.fromEntries(entries);
+}

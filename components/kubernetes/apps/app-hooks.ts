@@ -1,0 +1,26 @@
+import { readScript, stripComments } from "../../../lib/consul/scripts";
+import { Variables } from "../../../lib/apps/spring-environment";
+import { ContainerHooks, EnvVar, InitContainer } from "./app-access";
+
+/** The script is in the environment, so that a plain manifest gets it from a ConfigMap without mounting a volume. */
+export function buildHookVariables(): Variables {
+  return { CONSUL_POD_HOOK: stripComments(readScript("apps/pod-hook.sh")) };
+}
+
+const buildCommand = (action: string) => ["sh", "-c", 'eval "$CONSUL_POD_HOOK"', "sh", action];
+const runHook = (action: string) => ({ exec: { command: buildCommand(action) } });
+
+export const containerHooks: ContainerHooks = {
+  lifecycle: { preStop: runHook("drain") },
+  // The periods decide how soon a crashed and a hung instance leave discovery.
+  startupProbe: { ...runHook("startup"), periodSeconds: 1, timeoutSeconds: 20, failureThreshold: 600 },
+  livenessProbe: { ...runHook("liveness"), periodSeconds: 5, timeoutSeconds: 30, failureThreshold: 3 },
+};
+
+const initVariables = ["HOST_IP", "CONFIG_SERVICE_HOST", "CONFIG_SERVICE_PORT", "CONSUL_POD_HOOK"];
+
+/** @param environment the application's own, of which the init container needs only a part, and no token */
+export function buildInitContainer(environment: readonly EnvVar[]): InitContainer {
+  const env = environment.filter(({ name }) => initVariables.includes(name));
+  return { name: "wait-for-consul", command: buildCommand("wait"), env };
+}

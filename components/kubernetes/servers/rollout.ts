@@ -1,0 +1,153 @@
+import type { V1StatefulSetSpec } from "@kubernetes/client-node";
+import * as pulumi from "@pulumi/pulumi";
+import { aclOwners } from "../../../lib/consul/acl/objects";
+import { applyAclObjects } from "../../../lib/consul/commands";
+import { stableJson } from "../../../lib/consul/node";
+import { connectToApi, hasStatus } from "../../../lib/kubernetes/api";
+import type { KubectlOptions } from "../../../lib/kubernetes/kubectl";
+import { podLayout } from "../../../lib/pod/pod";
+import { getRolloutTarget, RolloutTarget } from "../../../lib/consul/versions/upgrade";
+import { listStored, readNamespace } from "../../../lib/update/guards/state";
+import { rollOutServerPods } from "../../../lib/update/platforms/pod-rollout";
+import {
+  checkTargetChange,
+  createPodUpdate,
+  Deployed,
+  prepareSecretUpdate,
+  prepareStatefulSetUpdate,
+} from "../../../lib/update/platforms/pods";
+import { runStep } from "../../../lib/update/run";
+import { readStatefulSet, StatefulSetRef } from "../../../lib/update/server-pods/stateful-set";
+import { discountUnusedVersion, isDowngrade } from "../../../lib/update/server-pods/unused-version";
+import { checkLiveCluster, listCheckedValues, repairManagementToken } from "../../../lib/update/servers";
+import { steps } from "../../../lib/update/steps";
+import type { RemoteUpdate } from "../../../lib/update/update";
+import { applyInPreviewToo, createHook, createLog, runAfter } from "../../lifecycle";
+import { createRunError } from "../../pulumi/failure";
+import { resolveOutput } from "../../pulumi/resolve-output";
+import { createTrustReaders, retireCredentialsAfter, RolloutArgs } from "../../servers/rollout";
+import { Trust } from "../../trust";
+import type { Preflight } from "../../guards/update-guard";
+import { resolveLiveMetadata } from "../cluster/objects";
+
+export interface PodRolloutArgs extends RolloutArgs {
+  readonly trust: RolloutArgs["trust"] & Pick<Trust, "acl">;
+  readonly getKubectlOptions: () => Promise<KubectlOptions>;
+}
+
+type LiveObject = Parameters<typeof resolveLiveMetadata>[0];
+
+/** Attaches lib/update/platforms/pods.ts and pod-rollout.ts to the servers' resources. */
+export class PodRollout {
+  /** The desired version and generations. The StatefulSet stores them, and the next update compares with those. */
+  readonly target: RolloutTarget;
+  readonly update: RemoteUpdate;
+
+  constructor(private readonly args: PodRolloutArgs) {
+    this.target = getRolloutTarget(args.settings);
+    this.update = createPodUpdate({ ...args, ...createTrustReaders(args.trust), log: createLog() });
+  }
+
+  createPreflight(namespace: string | undefined): Preflight {
+    const { update } = this;
+
+    return {
+      triggers: { servers: listCheckedValues(update) },
+      check: async (state, changed) => {
+        if (changed.length === 0) return;
+
+        // In another namespace, the update creates new servers.
+        const [statefulSet] = listStored(state, "StatefulSet", "server");
+        if (statefulSet === undefined || readNamespace(statefulSet) !== namespace) return;
+
+        // The export may not show yet that `--refresh` has found the StatefulSet deleted.
+        const ref = await this.connect(statefulSet.outputs);
+        const deployed = ref ? await this.readDeployed(ref) : readTarget(statefulSet.inputs);
+        if (deployed === undefined) return;
+
+        checkTargetChange(update, deployed);
+        await checkLiveCluster(update, [deployed], podLayout.dataDir);
+      },
+    };
+  }
+
+  /** Creates the StatefulSet's `beforeUpdate` hook. */
+  createUpdateHook(name: string): pulumi.ResourceHook {
+    const { update } = this;
+
+    const readStored = async ({ oldInputs, oldOutputs }: pulumi.ResourceHookArgs): Promise<Deployed> => {
+      const stored = readTarget(oldInputs);
+      const ref = isDowngrade(stored, update.settings.version) ? await this.connect(oldOutputs) : undefined;
+      return ref ? discountUnusedVersion(ref, stored, update.settings.version) : stored;
+    };
+
+    return createHook(name, {
+      lock: update.lock,
+      check: async (args) => checkTargetChange(update, await readStored(args)),
+      apply: async (args) => {
+        const specs = await resolveOutput(pulumi.output<unknown>([args.oldInputs?.spec, args.newInputs?.spec]));
+        const [before, after] = specs as (V1StatefulSetSpec | undefined)[];
+
+        await prepareStatefulSetUpdate(update, await readStored(args), {
+          ref: await this.connect(args.oldOutputs),
+          changesTemplate: stableJson([before?.template]) !== stableJson([after?.template]),
+          changesCount: before?.replicas !== after?.replicas,
+        });
+      },
+    });
+  }
+
+  /** Creates the Secret's `beforeUpdate` hook. */
+  createReloadHook(name: string): pulumi.ResourceHook {
+    const { update } = this;
+
+    return createHook(name, {
+      lock: update.lock,
+      apply: ({ oldOutputs }) =>
+        prepareSecretUpdate(update, async () => {
+          const ref = await this.connect(oldOutputs);
+          return ref && this.readDeployed(ref);
+        }),
+    });
+  }
+
+  /** Replaces and reloads the servers, and applies their ACL policies and tokens, once `after` has resolved. */
+  converge(after: pulumi.Input<unknown>, statefulSet: LiveObject): pulumi.Output<void> {
+    const { update } = this;
+    const converged = runAfter(pulumi.all([this.args.trust.acl, after]), async ([objects]) => {
+      const ref = await this.connect(statefulSet);
+      if (ref) await rollOutServerPods(update, ref);
+
+      await repairManagementToken(update);
+      if (ref) await runStep(update, steps.reloadServerPods, ref);
+      await runStep(update, steps.applyServerAcl, objects);
+    });
+    return pulumi.unsecret(applyInPreviewToo(converged, () => undefined));
+  }
+
+  retireCredentials(after: pulumi.Input<unknown>): pulumi.Output<void> {
+    const revokeTokens = this.args.trust.acl.apply((objects) => applyAclObjects(aclOwners.agents, objects));
+    return retireCredentialsAfter(this.update, revokeTokens, after);
+  }
+
+  /** @returns undefined under mocks */
+  private async connect(object: LiveObject = {}): Promise<StatefulSetRef | undefined> {
+    const metadata = await resolveLiveMetadata(object);
+    return metadata && { api: await connectToApi(await this.args.getKubectlOptions()), namespace: metadata.namespace };
+  }
+
+  /** @returns undefined if the StatefulSet does not exist */
+  private async readDeployed(ref: StatefulSetRef): Promise<Deployed | undefined> {
+    try {
+      const { metadata } = await readStatefulSet(ref);
+      return await discountUnusedVersion(ref, metadata.annotations ?? {}, this.update.settings.version);
+    } catch (error) {
+      if (hasStatus(error, 404)) return undefined;
+      throw createRunError(`cannot read the servers' StatefulSet: ${(error as Error).message}`);
+    }
+  }
+}
+
+function readTarget(statefulSet: { metadata?: { annotations?: Deployed } } = {}): Deployed {
+  return statefulSet.metadata?.annotations ?? {};
+}
