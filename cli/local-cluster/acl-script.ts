@@ -24,7 +24,7 @@ export function assertAclTools(): void {
  * @throws the last line of the script's standard error
  */
 export async function runAclScript(address: string, tokenFile: string, directory: string): Promise<void> {
-  const script = readApiScript("scripts/acl.sh");
+  const script = readApiScript("host/shared/acl.sh");
   const env = {
     PATH: process.env.PATH,
     CONSUL_HTTP_ADDR: address,

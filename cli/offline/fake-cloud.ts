@@ -74,14 +74,14 @@ export class FakeCloud implements Cloud {
   /** Simulates a command on one server. */
   protected respond(server: string, command: Command): CommandResult {
     const [firstCall] = command;
-    if (firstCall?.script === "instance/upload.sh") return { output: fakeUploadKey() };
-    if (firstCall?.script === "instance/apply.sh") {
+    if (firstCall?.script === "remote/instance/upload.sh") return { output: fakeUploadKey() };
+    if (firstCall?.script === "remote/instance/apply.sh") {
       const [configDigest = "", action] = firstCall.args;
       this.setRunningConfig(server, configDigest);
       return { output: action === "restart" ? "restarted\n" : "reloaded\n" };
     }
-    if (firstCall?.script === "instance/certificate.sh") return { output: fakeCertificateDates() };
-    if (firstCall?.script === "scripts/request.sh") return { output: fakeRequestOutput };
+    if (firstCall?.script === "remote/instance/certificate.sh") return { output: fakeCertificateDates() };
+    if (firstCall?.script === "remote/consul/request.sh") return { output: fakeRequestOutput };
     if (isQuorumProbe(command)) return { output: toJsonLines(createHealthySamples(this.servers, server)) };
     return { output: "" };
   }
@@ -91,7 +91,7 @@ export class FakeCloud implements Cloud {
 export function createFakePodTransport(count: number, version: string): Transport {
   const names = listServerPods(count, "").map(({ name }) => name);
   const respond = (server: string, command: Command): CommandResult => {
-    if (command[0]?.script === "scripts/request.sh") return { output: fakeRequestOutput };
+    if (command[0]?.script === "remote/consul/request.sh") return { output: fakeRequestOutput };
     return { output: isQuorumProbe(command) ? toJsonLines(createHealthySamples({ names, version }, server)) : "" };
   };
   return {

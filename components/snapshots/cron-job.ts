@@ -55,8 +55,8 @@ export function createSnapshotCronJob(
   );
   const bucket = createBackupBucket(settings, cluster.scope);
 
-  const scripts: Record<string, string> = { "snapshot.sh": stripComments(readScript("snapshots/snapshot.sh")) };
-  if (bucket) scripts["oss-put.sh"] = stripComments(readScript("snapshots/oss-put.sh"));
+  const scripts: Record<string, string> = { "snapshot.sh": stripComments(readScript("host/shared/snapshot.sh")) };
+  if (bucket) scripts["oss-put.sh"] = stripComments(readScript("host/shared/oss-put.sh"));
   const files = caCertificate.apply((ca) => ({ ...scripts, "ca.pem": ca }));
 
   const podSpec = buildPodSpec({

@@ -17,6 +17,7 @@ import { ToolMissingError } from "../tools/find";
 import { checksReferenceFile, generateChecksReference } from "./checks-reference";
 import { cliReferenceFile, generateCliReference } from "./cli-reference";
 import { generateComments } from "./comments";
+import { generateHostReadme, generateScriptPaths, hostReadmeFile, scriptPathsFile } from "./scripts";
 import { generateInitStackFile, initStack, initStackFile, runInitStack } from "./init-stack";
 import {
   generateArgTypes,
@@ -30,7 +31,7 @@ import { generateUpdateSteps, updateStepsFile } from "./update-steps";
 
 const description = `Regenerate the resource snapshots in test/expected/, ${initStackFile}, \
 ${cliReferenceFile}, the steps in \
-${updateStepsFile}, the lists in ${checksReferenceFile}, and the \
+${updateStepsFile}, the lists in ${checksReferenceFile}, ${scriptPathsFile} and ${hostReadmeFile}, and the \
 files that derive from the settings schema: ${tablesFile}, ${schemaFile} and ${typesFile}. Last, it previews ten pull requests with the Pulumi CLI, and records their comments in ${commentsDir}/.
 
 Commit them with the change that causes the difference, so that reviewers see its effect.`;
@@ -47,6 +48,8 @@ export const command = defineCommand(
     save(cliReferenceFile, await generateCliReference());
     save(checksReferenceFile, await generateChecksReference());
     save(updateStepsFile, await generateUpdateSteps());
+    save(scriptPathsFile, await generateScriptPaths());
+    save(hostReadmeFile, await generateHostReadme());
     save(tablesFile, await generateSettingsDoc());
     save(schemaFile, await generateStackFileSchema());
     save(typesFile, await generateArgTypes());

@@ -8,7 +8,7 @@ from typing import Iterator, List
 from store import SharedStore, decode_value, query, read_file
 from timer import Observation, measure_unchanged
 
-# A hardened image has several partitions. diagnostics/status.sh has the same list.
+# A hardened image has several partitions. remote/diagnostics/status.sh has the same list.
 SYSTEM_PATHS = ["/", "/var/lib", "/var/log", "/var/tmp"]
 
 

@@ -67,7 +67,7 @@ function renderCapturedCommand(command: Command, name: string, timeoutSeconds: n
     "#!/bin/sh",
     `directory=/run/${name} limit=${maxOutputBytes}`,
     `run_command() (\n${renderWithTimeout(renderInstanceCommand(command), timeoutSeconds)})`,
-    stripComments(readScript("instance/capture.sh")),
+    stripComments(readScript("remote/instance/capture.sh")),
   ].join("\n");
 
   const { length } = Buffer.from(script).toString("base64");

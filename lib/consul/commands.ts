@@ -21,7 +21,7 @@ export type Command = readonly ScriptCall[];
 
 /** Samples a server's view of the cluster. `parseView` reads the output. */
 export function probeQuorum(samples: number = sampling.samples): Command {
-  return [{ script: "instance/quorum.sh", args: [String(samples), String(sampling.seconds)] }];
+  return [{ script: "remote/consul/quorum.sh", args: [String(samples), String(sampling.seconds)] }];
 }
 
 export function parseView(output: string): ProbeResult {
@@ -36,12 +36,12 @@ export function parseView(output: string): ProbeResult {
 /** Installs a version next to the running one. Run it before switching versions, because the download may fail. */
 export function installConsul(version: string, mirror: string, sha256: string): Command {
   const args = sha256 === "" ? [version, mirror] : [version, mirror, sha256];
-  return [{ script: "instance/install.sh", args }];
+  return [{ script: "host/shared/install.sh", args }];
 }
 
 /** Grows the file system of the data disk, once the instance sees that the disk has this size. */
 export function growFileSystem(sizeGiB: number): Command {
-  return [{ script: "instance/grow.sh", args: [dataMount, String(sizeGiB * 2 ** 30)] }];
+  return [{ script: "remote/instance/grow.sh", args: [dataMount, String(sizeGiB * 2 ** 30)] }];
 }
 
 const applyResults = ["reloaded", "restarted", "unchanged", "restart needed"] as const;
@@ -55,36 +55,36 @@ export function parseApplyResult(output: string): ApplyResult {
 
 /** Installs the keys on every member and makes the first one primary. */
 export function useGossipKeys(keys: GossipKeys, managementToken: string): Command {
-  return [{ script: "scripts/keyring.sh", args: ["use"], files: { keyring: formatKeyring(keys) }, managementToken }];
+  return [{ script: "remote/consul/keyring.sh", args: ["use"], files: { keyring: formatKeyring(keys) }, managementToken }];
 }
 
 export function removeOtherKeys(keys: GossipKeys): Command {
-  return [{ script: "scripts/keyring.sh", args: ["only", formatKeyDigests(keys)] }];
+  return [{ script: "remote/consul/keyring.sh", args: ["only", formatKeyDigests(keys)] }];
 }
 
 /** Revokes every agent token except those in the files that user data wrote to the instance. */
 export const revokeTokens: Command = [
-  { script: "scripts/acl.sh", args: [aclDir], environment: { ACL_OWNER: aclOwners.agents } },
+  { script: "host/shared/acl.sh", args: [aclDir], environment: { ACL_OWNER: aclOwners.agents } },
 ];
 
 /** Creates or updates an owner's ACL objects, and revokes its other ones. Only for servers in pods. */
 export function applyAclObjects(owner: string, objects: readonly AclObject[]): Command {
   const files = Object.fromEntries(objects.map(({ file, content }) => [file, content]));
-  return [{ script: "scripts/acl.sh", args: [], environment: { ACL_OWNER: owner }, files }];
+  return [{ script: "host/shared/acl.sh", args: [], environment: { ACL_OWNER: owner }, files }];
 }
 
 /** Prints `key` for each installed gossip key other than these, and `token` for each agent token other than this. */
 export function findStaleCredentials(keys: GossipKeys, agentToken: string): Command {
   return [
     {
-      script: "scripts/stale-credentials.sh",
+      script: "remote/consul/stale-credentials.sh",
       args: [aclOwners.agents, deriveAccessorId(agentToken), formatKeyDigests(keys)],
     },
   ];
 }
 
-export const certificateDates: Command = [{ script: "instance/certificate.sh", args: ["dates"] }];
-export const podCertificateDates: Command = [{ script: "pod/certificate.sh", args: [] }];
+export const certificateDates: Command = [{ script: "remote/instance/certificate.sh", args: ["dates"] }];
+export const podCertificateDates: Command = [{ script: "remote/server-pod/certificate.sh", args: [] }];
 
 /** Unix times, in seconds. */
 export interface CertificateDates {
@@ -111,7 +111,7 @@ export function parseCertificateDates(output: string): CertificateDates | undefi
  */
 export function renewCertificate(pem: string, managementToken: string, ca?: string): Command {
   const files = { pem, ...(ca !== undefined && { ca }) };
-  return [{ script: "instance/certificate.sh", args: ["renew"], files, managementToken }];
+  return [{ script: "remote/instance/certificate.sh", args: ["renew"], files, managementToken }];
 }
 
 function getLastLine(output: string): string {
@@ -143,7 +143,7 @@ export function renderPlainCommand(command: Command): string {
 
 /** Sends json.sh only once if several scripts include it, because Cloud Assistant limits the size of a command. */
 function shareJsonFunctions(parts: readonly string[]): readonly string[] {
-  const functions = stripComments(readScript("scripts/json.sh"));
+  const functions = stripComments(readScript("host/shared/json.sh"));
   if (parts.filter((part) => part.includes(functions)).length < 2) return parts;
 
   return [

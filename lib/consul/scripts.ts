@@ -1,8 +1,8 @@
 import { readFileSync } from "fs";
 import { join } from "path";
+import type { ScriptPath } from "./script-paths";
 
-/** Relative to `lib/`. */
-export type ScriptPath = `${string}/${string}.sh`;
+export type { ScriptPath };
 
 /**
  * Reads a script and replaces each line `# @include PATH` with that script. The result is self-contained, so it also
@@ -15,7 +15,7 @@ export function readScript(path: ScriptPath): string {
 
 /** Reads a script that queries a running cluster, prepends the functions of api.sh, and strips comments. */
 export function readApiScript(path: ScriptPath): string {
-  return stripComments(readScript("scripts/api.sh") + readScript(path));
+  return stripComments(readScript("host/shared/api.sh") + readScript(path));
 }
 
 /**

@@ -4,7 +4,7 @@
 #   summary SHARD DIGEST   the digest of the owner's records in a shard
 #   check SHARD STATUS     200 if a batch of the shard's keys is unmodified since it was recorded
 #   error STATUS MESSAGE   the ledger could not be read
-# @include scripts/json.sh
+# @include host/shared/json.sh
 get() { printf 'url = "/v1/kv/%s&consistent"\nclient-token\nwrite-out = "\\n%%{http_code}\\n"\n' "$1"; }
 
 get "$1?keys" | send_requests >list

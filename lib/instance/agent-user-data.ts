@@ -61,7 +61,7 @@ export function renderAgentUserData(agent: AgentInstanceConfig): string {
     // agent-backup.sh finds the boothook by the first two words.
     "# Consul agent. Runs at every boot, and manually as root.",
     `etc_permissions=$(stat -Lc '%a %u:%g' ${etcDir} 2>/dev/null) || :`,
-    ...renderBoothookBody(buildAgentFiles(agent), ["instance/staged-files.sh", "instance/agent.sh"], setup),
+    ...renderBoothookBody(buildAgentFiles(agent), ["host/shared/staged-files.sh", "host/vm-agent/agent.sh"], setup),
   ].join("\n");
 }
 
@@ -88,15 +88,15 @@ function buildAgentFiles(agent: AgentInstanceConfig): ConsulFile[] {
 
   const files = [
     ...node.files,
-    scriptFile("instance/install.sh"),
-    scriptFile("instance/identity.sh"),
-    scriptFile("instance/agent-ready.sh"),
-    scriptFile("instance/agent-rollback.sh"),
-    scriptFile("instance/agent-boot-guard.sh"),
+    scriptFile("host/shared/install.sh"),
+    scriptFile("host/vm-agent/identity.sh"),
+    scriptFile("host/vm-agent/agent-ready.sh"),
+    scriptFile("host/vm-agent/agent-rollback.sh"),
+    scriptFile("host/vm-agent/agent-boot-guard.sh"),
     publicFile(
       `${scriptDir}/agent_plan.py`,
       "0644",
-      stripComments(readFileSync(join(__dirname, "agent_plan.py"), "utf8")),
+      stripComments(readFileSync(join(__dirname, "../host/vm-agent/agent_plan.py"), "utf8")),
     ),
     buildMirrorFile(agent),
     ...buildAgentUnits(version, config.retryJoin[0] ?? "", [...getCommandWrapper(node), ...node.command]),

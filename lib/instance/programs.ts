@@ -10,10 +10,10 @@ import { readApiScript } from "../consul/scripts";
 export function listPrograms(): ConsulFile[] {
   return [
     buildAlertProgram(),
-    scriptFile("snapshots/oss-put.sh"),
-    scriptFile("snapshots/snapshot.sh"),
-    scriptFile("scripts/watchdog.sh"),
-    scriptFile("instance/catch-up.sh", readApiScript("instance/catch-up.sh")),
+    scriptFile("host/shared/oss-put.sh"),
+    scriptFile("host/shared/snapshot.sh"),
+    scriptFile("host/shared/watchdog.sh"),
+    scriptFile("host/server/catch-up.sh", readApiScript("host/server/catch-up.sh")),
   ];
 }
 

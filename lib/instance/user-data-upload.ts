@@ -40,7 +40,7 @@ export async function applyUserData(
 
   let publicKey = "";
   for (const [index, part] of parts.entries()) {
-    const result = await run([{ script: "instance/upload.sh", args: [], environment: describePart(index, part) }]);
+    const result = await run([{ script: "remote/instance/upload.sh", args: [], environment: describePart(index, part) }]);
     if ("problem" in result) return result;
     publicKey = result.output;
   }
@@ -51,7 +51,7 @@ export async function applyUserData(
   }
 
   const environment = { ...describePart(parts.length, encrypted.slice(split)), ...sealed };
-  return run([{ script: "instance/apply.sh", args: [config, mode], environment }]);
+  return run([{ script: "remote/instance/apply.sh", args: [config, mode], environment }]);
 }
 
 /**

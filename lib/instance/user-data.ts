@@ -127,7 +127,7 @@ function assembleWithout(server: ServerInstanceConfig, programPaths: readonly st
   const body = [
     `start=${restartDigest}`,
     `programs="${programs.map(formatProgramReference).join(" ")}"`,
-    ...renderBoothookBody(included, ["scripts/api.sh", "instance/staged-files.sh", "instance/converge.sh"], setup),
+    ...renderBoothookBody(included, ["host/shared/api.sh", "host/shared/staged-files.sh", "host/server/converge.sh"], setup),
   ];
 
   const configDigest = digest([...header, ...body].join("\n")).slice(0, 16);
@@ -150,12 +150,12 @@ function buildServerFiles(server: ServerInstanceConfig): ConsulFile[] {
   return [
     ...node.files,
     ...buildHostMetricsFiles(server.version, getInstanceLayout(server.version)),
-    scriptFile("instance/install.sh"),
+    scriptFile("host/shared/install.sh"),
     buildMirrorFile(server),
-    scriptFile("instance/disk.sh"),
-    scriptFile("scripts/watchdog.sh"),
-    scriptFile("scripts/acl.sh", readApiScript("scripts/acl.sh")),
-    ...(hasLegacyServers ? [] : [scriptFile("instance/catch-up.sh", readApiScript("instance/catch-up.sh"))]),
+    scriptFile("host/server/disk.sh"),
+    scriptFile("host/shared/watchdog.sh"),
+    scriptFile("host/shared/acl.sh", readApiScript("host/shared/acl.sh")),
+    ...(hasLegacyServers ? [] : [scriptFile("host/server/catch-up.sh", readApiScript("host/server/catch-up.sh"))]),
     secretFile("/etc/consul.management-token", "0600", `${server.managementToken}\n`),
     ...server.acl.map(buildAclFile),
     ...buildServerUnits({ ...server, managementGeneration: (server.previousManagementTokens?.length ?? 0) + 1 }),

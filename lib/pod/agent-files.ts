@@ -23,7 +23,7 @@ export function buildStartupFiles(node: ConsulNode): Record<string, string> {
   return {
     "consul.json": stableJson(omitKeys(getConfig(node), reloadableAgentKeys)),
     "sweep.sh": getFileContent(node, "sweep.sh"),
-    "agent-reload.sh": stripComments(readScript("pod/agent-reload.sh")),
+    "agent-reload.sh": stripComments(readScript("host/agent-pod/agent-reload.sh")),
     // The keys of secrets.json depend on the Consul version. Before 1.15, it also defines services and checks.
     "secrets.digest": shortDigest(getFileContent(node, "secrets.json")),
   };

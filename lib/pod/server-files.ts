@@ -18,7 +18,7 @@ const loadedRevisionPath = `${watchdogDir}/revision`;
 
 /** Prints the revision of the Secret that the server has loaded. */
 export const reloadServer: Command = [
-  { script: "pod/server-reload.sh", args: [secretDir, loadedRevisionPath, getKeyringPaths(podLayout).live] },
+  { script: "remote/server-pod/server-reload.sh", args: [secretDir, loadedRevisionPath, getKeyringPaths(podLayout).live] },
 ];
 
 export function buildServerPodCommand({ name, command, files }: ConsulNode): string[] {
@@ -40,10 +40,10 @@ export function buildServerStartupFiles(node: ConsulNode, version: string): Reco
   return {
     ...Object.fromEntries(hostMetricsFiles.map(({ path, content }) => [basename(path), content])),
     "consul.json": stableJson(omitKeys(config, ["tls.defaults.cert_file", "tls.defaults.key_file"])),
-    "start-server.sh": stripComments(readScript("pod/start-server.sh")),
-    "watchdog.sh": stripComments(readScript("scripts/watchdog.sh")),
-    "ready.sh": stripComments(readScript("pod/ready.sh")),
-    "before-stop.sh": readApiScript("pod/before-stop.sh"),
+    "start-server.sh": stripComments(readScript("host/server-pod/start-server.sh")),
+    "watchdog.sh": stripComments(readScript("host/shared/watchdog.sh")),
+    "ready.sh": stripComments(readScript("host/server-pod/ready.sh")),
+    "before-stop.sh": readApiScript("host/server-pod/before-stop.sh"),
   };
 }
 

@@ -1,6 +1,6 @@
 # shellcheck shell=sh
 # cluster.sh: prints which cluster the servers form, one name and value per line. cluster.ts parses the output.
-# @include scripts/json.sh
+# @include host/shared/json.sh
 
 # read_key NAME: prints the value of one of this program's keys, or nothing if it does not exist.
 read_key() {

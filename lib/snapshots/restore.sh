@@ -5,7 +5,7 @@
 #                                     `acls-changed` instead if those requests are outdated
 #   restore.sh resume PARENT          waits for the `apply` of a killed command, and does what it left undone
 # The files in WORK are secret. The output is not.
-# @include scripts/json.sh
+# @include host/shared/json.sh
 # @include snapshots/save.sh
 export API_SECONDS=60
 tab=$(printf '\t')

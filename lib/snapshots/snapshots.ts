@@ -40,8 +40,8 @@ export function buildSnapshotArgs(directory: string, { keep, everyHours, bucket,
  * takes a snapshot, so there is no lock that could go stale.
  */
 export function buildSnapshotFiles(snapshots: SnapshotConfig, server: { address: string }): ConsulFile[] {
-  const scripts = [scriptFile("snapshots/snapshot.sh")];
-  if (snapshots.bucket !== undefined) scripts.push(scriptFile("snapshots/oss-put.sh"));
+  const scripts = [scriptFile("host/shared/snapshot.sh")];
+  if (snapshots.bucket !== undefined) scripts.push(scriptFile("host/shared/oss-put.sh"));
 
   return [
     ...scripts,

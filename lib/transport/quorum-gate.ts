@@ -224,7 +224,7 @@ export class QuorumGate {
         throw new NonRetryableError(`${successor} has an invalid Raft ID: ${JSON.stringify(raftId)}`);
       }
 
-      await runOnAnyHost(transport, peers, [{ script: "instance/transfer-leadership.sh", args: [raftId] }]);
+      await runOnAnyHost(transport, peers, [{ script: "remote/consul/transfer-leadership.sh", args: [raftId] }]);
       return { reasons: [`transferring leadership to ${successor}`] };
     };
   }

@@ -100,6 +100,6 @@ export async function findOutdatedAgents(
   hosts: readonly Host[],
   pattern: string,
 ): Promise<string[]> {
-  const output = await runOnAnyHost(transport, hosts, [{ script: "scripts/outdated-nodes.sh", args: [pattern] }]);
+  const output = await runOnAnyHost(transport, hosts, [{ script: "remote/consul/outdated-nodes.sh", args: [pattern] }]);
   return output.split("\n").filter((name) => name !== "" && !transport.names.includes(name));
 }

@@ -80,7 +80,7 @@ describe("the prod-servers stack on ECS", function () {
 
     await project.expectSuccess(project.up);
 
-    const steps = ["user data stored", "instance/apply.sh", "provider updated tags"];
+    const steps = ["user data stored", "remote/instance/apply.sh", "provider updated tags"];
     const expectedPrefixes = servers.flatMap((name) => steps.map((step) => `${name}: ${step}`));
     const events = drainEvents();
     deepEqual(
@@ -99,12 +99,12 @@ describe("the prod-servers stack on ECS", function () {
       .filter((event) => /: stop$|started|transfer-leadership/.test(event))
       .map((event) => event.replace(/id-of-/, ""));
     deepEqual(events, [
-      "consul-2: instance/transfer-leadership.sh consul-3",
+      "consul-2: remote/consul/transfer-leadership.sh consul-3",
       "consul-1: stop",
       "consul-1: provider started",
       "consul-2: stop",
       "consul-2: provider started",
-      "consul-1: instance/transfer-leadership.sh consul-2",
+      "consul-1: remote/consul/transfer-leadership.sh consul-2",
       "consul-3: stop",
       "consul-3: provider started",
     ]);

@@ -101,7 +101,7 @@ describe("a change that would delete an object in use", function () {
   }
 
   itInFullRun("is rejected before anything changes: another log store, which only the servers can tell", async () => {
-    updateRegion(project.regionFile, (region) => void (region.scriptOutputs = { "diagnostics/log-store.sh": "wal" }));
+    updateRegion(project.regionFile, (region) => void (region.scriptOutputs = { "remote/diagnostics/log-store.sh": "wal" }));
     const change = {
       "servers.extraConfig.raft_logstore.backend": "boltdb",
       "agents.leaveOnStop": true,
@@ -183,7 +183,7 @@ describe("a change that would delete an object in use", function () {
 
     updateRegion(
       project.regionFile,
-      (region) => void (region.scriptOutputs = { "scripts/legacy-nodes.sh": legacyAgent }),
+      (region) => void (region.scriptOutputs = { "remote/consul/legacy-nodes.sh": legacyAgent }),
     );
     configure({ "consul:migration": undefined, "consul:certificates": { serverDays: 300 } });
     await expectRejection(project, /would cut off these legacy nodes: vm-1/, { inPreview: false });

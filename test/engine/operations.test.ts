@@ -134,7 +134,7 @@ describe("Pulumi's other operations", function () {
       editInstance(project.regionFile, "consul-1", { configDigest: "drifted" });
       const events = await recordCommand(`${project.up} --refresh --run-program --message refresh`);
 
-      match(events.join("\n"), /consul-1: instance\/apply\.sh/);
+      match(events.join("\n"), /consul-1: remote\/instance\/apply\.sh/);
     });
 
     it("changes no server in `refresh --run-program`, and exports no setting that is not deployed", async () => {

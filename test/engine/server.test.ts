@@ -145,7 +145,7 @@ describe("server, on ECS", function () {
       match(snapshot, /^consul-[123]: .* safety /);
       deepEqual(
         changes.slice(0, 2),
-        [4, 5].map((n) => `consul-${n}: instance/service.sh stop /opt/consul/left-cluster`),
+        [4, 5].map((n) => `consul-${n}: remote/instance/service.sh stop /opt/consul/left-cluster`),
       );
       deepEqual(changes.slice(2).sort(), ["consul-4: deleted", "consul-5: deleted"]);
       equal(readRegion(project.regionFile).minQuorum, 3);

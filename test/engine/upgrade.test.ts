@@ -19,7 +19,7 @@ const coreReleases = ["7557ffd", previousRelease];
 
 /** Entries of the region's log that neither stop an instance nor restart Consul. */
 const nonDisruptiveEvent =
-  /: (user data stored|instance\/apply\.sh \S+ reload|provider updated tags|scripts\/stale-credentials\.sh .*)$/;
+  /: (user data stored|remote\/instance\/apply\.sh \S+ reload|provider updated tags|remote\/consul\/stale-credentials\.sh .*)$/;
 
 describe("upgrading a stack from an earlier release", function () {
   this.timeout(900_000);
@@ -81,7 +81,7 @@ describe("upgrading a stack from an earlier release", function () {
         (event) => !nonDisruptiveEvent.test(event) && !event.includes("transfer-leadership"),
       );
       deepEqual(
-        disruptions.map((event) => event.replace(/instance\/apply\.sh \S+ /, "")),
+        disruptions.map((event) => event.replace(/remote\/instance\/apply\.sh \S+ /, "")),
         ["consul-1: restart", "consul-2: restart", "consul-3: restart"],
       );
     },

@@ -53,7 +53,7 @@ describe("ACL tokens on a real cluster", function () {
     const { stdout: curl } = await promisify(execFile)("sh", ["-c", "command -v curl"]);
     writeFileSync(join(bin, "curl"), `#!/bin/sh\nprintf '%s ' "$@" >>${curlArguments}\nexec ${curl.trim()} "$@"\n`);
     chmodSync(join(bin, "curl"), 0o755);
-    writeFileSync(join(directory, "acl.sh"), readApiScript("scripts/acl.sh"));
+    writeFileSync(join(directory, "acl.sh"), readApiScript("host/shared/acl.sh"));
 
     await applyGrants([orders, billing, metrics, snapshots]);
     await cluster.api("server-1").put("kv/config/orders/db", "orders-db");

@@ -206,7 +206,7 @@ describe("the API calls of HashiCorp's catalog sync", function () {
 
   it("create a node that does not block a rotation, like any other that is not a gossip member", async () => {
     const script = join(dir, "outdated-nodes.sh");
-    writeFileSync(script, readApiScript("scripts/outdated-nodes.sh"));
+    writeFileSync(script, readApiScript("remote/consul/outdated-nodes.sh"));
     await cluster.api("server-1").put("catalog/register", { Node: "registered-by-hand", Address: "10.0.0.1" });
 
     const { stdout } = await promisify(execFile)("sh", [script, ".*"], {

@@ -299,7 +299,7 @@ describe("a local cluster created by the program", function () {
       const objects = join(dir, "acl");
       mkdirSync(objects);
       for (const object of cluster.acl) writeFileSync(join(objects, object.file), object.content);
-      writeFileSync(join(dir, "acl.sh"), readApiScript("scripts/acl.sh"));
+      writeFileSync(join(dir, "acl.sh"), readApiScript("host/shared/acl.sh"));
 
       const leader = await cluster.waitForLeader();
       const api = cluster.api(leader);

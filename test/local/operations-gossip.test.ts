@@ -33,7 +33,7 @@ describe("operations: gossip key rotation", function () {
       power: (...args) => cloud.power(...args),
       storeUserData: (...args) => cloud.storeUserData(...args),
       run: (ids, command, ...args) => {
-        if (command[0]?.script === "scripts/stale-credentials.sh") {
+        if (command[0]?.script === "remote/consul/stale-credentials.sh") {
           cluster.pause("agent-3");
           setTimeout(() => cluster.resume("agent-3"), 4000);
         }
@@ -59,7 +59,7 @@ describe("operations: gossip key rotation", function () {
       },
       run: async (ids, command, ...args) => {
         const outcomes = await cloud.run(ids, command, ...args);
-        if (call === "run" && command[0]?.script === "instance/apply.sh") throw killed;
+        if (call === "run" && command[0]?.script === "remote/instance/apply.sh") throw killed;
         return outcomes;
       },
     });

@@ -154,8 +154,8 @@ describe("rotate, followed by a reverted stack file or a restart", function () {
     const transport = { run: createLocalRunner(nodes, join(getDirectory(), "management-token")) };
     const host = { id: "server-1", name: "server-1", status: "Running" };
 
-    const failed = await runOnHost(transport, host, [{ script: "scripts/unsynced-services.sh", args: [] }]);
-    const timedOut = await runOnHost(transport, host, [{ script: "instance/quorum.sh", args: ["3", "1"] }], 0.2);
+    const failed = await runOnHost(transport, host, [{ script: "remote/consul/unsynced-services.sh", args: [] }]);
+    const timedOut = await runOnHost(transport, host, [{ script: "remote/consul/quorum.sh", args: ["3", "1"] }], 0.2);
 
     ok("problem" in failed && failed.ran === true, JSON.stringify(failed));
     deepEqual(timedOut, { problem: "timed out after 0.2 s" });

@@ -46,7 +46,7 @@ describe("the watchdog of a server whose disk is full", function () {
   function startWatchdog(name: string, marker = getMarker(name)): void {
     const { address, files } = cluster.node(name);
     const secretsFile = files.find(({ path }) => path.endsWith("/secrets.json"))?.path ?? "";
-    const args = ["-c", readScript("scripts/watchdog.sh"), "watchdog", name, getDataDir(name), secretsFile];
+    const args = ["-c", readScript("host/shared/watchdog.sh"), "watchdog", name, getDataDir(name), secretsFile];
     const env = {
       PATH: process.env.PATH,
       CONSUL_HTTP_ADDR: `http://${address}:${ports.http}`,

@@ -47,10 +47,10 @@ describe("servers in the whole program", () => {
     deepEqual(
       cloud.commands.map(([call]) => call?.script),
       [
-        "instance/certificate.sh",
-        "instance/quorum.sh",
-        "scripts/stale-credentials.sh",
-        "instance/quorum.sh",
+        "remote/instance/certificate.sh",
+        "remote/consul/quorum.sh",
+        "remote/consul/stale-credentials.sh",
+        "remote/consul/quorum.sh",
         "snapshots/cluster.sh",
       ],
     );
@@ -132,11 +132,11 @@ describe("servers in the whole program", () => {
     match(summarizeCommand(unlock), /"Verb":"delete-cas".*consul-operation\/lock/);
     match(
       summarizeCommand(findOutdated),
-      /^scripts\/outdated-nodes.sh [0-9a-f]{8}\[\+\][0-9a-f]{8}\[\.\][0-9a-f]{8}\[\.\][0-9a-f]{8}$/,
+      /^remote\/consul\/outdated-nodes.sh [0-9a-f]{8}\[\+\][0-9a-f]{8}\[\.\][0-9a-f]{8}\[\.\][0-9a-f]{8}$/,
     );
     match(
       summarizeCommand(revoke),
-      /^scripts\/acl.sh \/etc\/consul.acl; scripts\/keyring.sh only [0-9a-f]{64},[0-9a-f]{64}$/,
+      /^host\/shared\/acl.sh \/etc\/consul.acl; remote\/consul\/keyring.sh only [0-9a-f]{64},[0-9a-f]{64}$/,
     );
     deepEqual(revoke[0]?.environment, { ACL_OWNER: "consul-alicloud:agents" });
 

@@ -65,7 +65,7 @@ describe("the size of the servers' user data", () => {
     for (const { userData, tags } of servers) {
       ok(userData.length <= userDataLimit, `${userData.length} bytes`);
       match(userData, /^[\n -~]*$/);
-      ok(decompressUserData(userData).includes(scriptFile("instance/disk.sh").content), "a script was rewritten");
+      ok(decompressUserData(userData).includes(scriptFile("host/server/disk.sh").content), "a script was rewritten");
       ok(Object.values(tags).every(({ length }) => length <= 128));
     }
   });

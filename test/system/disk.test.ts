@@ -8,10 +8,10 @@ import { printNoise } from "../support/system/noise";
 import { installMissingTools } from "../support/system/rootfs";
 import { useTempDir } from "../support/runner/temp-dir";
 
-// Runs lib/instance/disk.sh against loop devices, each run in its own mount namespace, to check which disks it
+// Runs lib/host/server/disk.sh against loop devices, each run in its own mount namespace, to check which disks it
 // formats and which it refuses to touch. machines.test.ts covers the script on booted machines.
 
-const script = readScript("instance/disk.sh");
+const script = readScript("host/server/disk.sh");
 const tools = {
   capsh: "libcap2-bin",
   "mkfs.xfs": "xfsprogs",
@@ -274,7 +274,7 @@ describe("disk.sh", function () {
 
   it("takes 1,000 disks of seeded noise for new, half of them with a two-byte magic number", () => {
     const program = join(__dirname, "../support/system/noise_disks.py");
-    const env = { ...process.env, PYTHONPATH: join(__dirname, "../../lib/instance") };
+    const env = { ...process.env, PYTHONPATH: join(__dirname, "../../lib/host/server") };
 
     const output = execFileSync("python3", ["-B", program, join(directory, "noise")], { env, encoding: "utf8" });
 

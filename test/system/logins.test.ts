@@ -90,7 +90,7 @@ describe("login with a service account token", function () {
     const job = resources.find(({ name }) => name === "consul-access-job");
     const owner = /"name":"ACL_OWNER","value":"([^"]*)"/.exec(JSON.stringify(job?.inputs))?.[1];
     const script = join(directory, "acl.sh");
-    writeFileSync(script, readApiScript("scripts/acl.sh"));
+    writeFileSync(script, readApiScript("host/shared/acl.sh"));
 
     const { stdout } = await promisify(execFile)("sh", [script, objects], {
       env: {

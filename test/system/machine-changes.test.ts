@@ -335,7 +335,7 @@ describe("in-place updates of running servers", function () {
       }
       await transact([{ Check: { Verb: "set", Check } }]);
 
-      const results = await cloud.run(["i-consul-1"], [{ script: "scripts/without-token.sh", args: [] }]);
+      const results = await cloud.run(["i-consul-1"], [{ script: "remote/consul/without-token.sh", args: [] }]);
       await transact([{ Node: { Verb: "get", Node } }, { Node: { Verb: "delete", Node } }]);
       return results.get("i-consul-1");
     });

@@ -104,7 +104,7 @@ describe("a change that needs a restart, on a server that has crashed", function
 
     const { code, stderr } = await server.exec(
       `${withManagementToken} CONSUL_HTTP_ADDR=http://127.0.0.1:8500 sh -s renew /run/renewal`,
-      { input: startAfterReload + readApiScript("instance/certificate.sh") },
+      { input: startAfterReload + readApiScript("remote/instance/certificate.sh") },
     );
 
     equal(code, 0, stderr);

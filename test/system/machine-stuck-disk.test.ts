@@ -21,13 +21,13 @@ describe("a server whose new disk the script of 0.6.1 has rejected", () => {
 
   it("fails the gate at once with the reason, and starts with the current user data", async function () {
     const checkout = checkOutOrSkip(this, "502ee5d0", directory);
-    const release = require(join(checkout, "lib/consul/scripts")) as { readScript: typeof readScript };
+    const release = require(join(checkout, "lib/consul/scripts")) as { readScript: (path: string) => string };
     const servers = new BootedServers();
     await servers.createNetwork(defer);
     const [server] = (await servers.render()).servers;
     ok(server);
 
-    const script = stripComments(readScript("instance/disk.sh"));
+    const script = stripComments(readScript("host/server/disk.sh"));
     const userData = decompressUserData(server.userData).replace(script, () => release.readScript("instance/disk.sh"));
     const disk = await servers.network.createDisk({ ...server, size: 256 });
     const machine = await servers.network.createMachine({ ...server, userData, disk });

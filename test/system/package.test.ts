@@ -142,7 +142,7 @@ console.log([ConsulCluster, appAccess, consulOutputs, tokenEnvironment].map(({ n
       [],
     );
     for (const asset of [
-      "dist/lib/scripts/acl.sh",
+      "dist/lib/host/shared/acl.sh",
       "dist/monitoring/rules.yaml",
       "dist/Pulumi.local.yaml",
       "dist/cli/tools/consul/go.sum",

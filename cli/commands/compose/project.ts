@@ -81,7 +81,7 @@ function buildAclJob(
   managementToken: string,
   mounts: Mounts,
 ): object {
-  const script = { path: "/acl/acl.sh", mode: "0644", content: readApiScript("scripts/acl.sh"), secret: false };
+  const script = { path: "/acl/acl.sh", mode: "0644", content: readApiScript("host/shared/acl.sh"), secret: false };
   const token = { path: "/run/secrets/management-token", mode: "0600", content: `${managementToken}\n`, secret: true };
   const objects = aclObjects.map(({ file, content }) => ({
     path: `/acl/objects/${file}`,

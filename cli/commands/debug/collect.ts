@@ -73,7 +73,7 @@ async function collectFromServers(bundle: BundleBuilder, servers: Servers, hosts
 
     await bundle.runStep(`servers: ${section}`, async () => {
       const command: Command = [
-        { script: "diagnostics/debug.sh", args: [section, String(maxSectionLength), ...secretPaths] },
+        { script: "remote/diagnostics/debug.sh", args: [section, String(maxSectionLength), ...secretPaths] },
       ];
       const results = await servers.run(runningHosts, command, commandTimeoutSeconds);
 

@@ -1,4 +1,4 @@
-// The client of lib/diagnostics/exec.sh.
+// The client of lib/remote/diagnostics/exec.sh.
 
 import { dirname } from "path";
 import { shellQuote } from "../../../lib/consul/commands";
@@ -88,7 +88,7 @@ async function readSlice(job: Job, path: string, offset: number): Promise<Buffer
 }
 
 function renderStep({ id }: Job, step: string, ...args: string[]): string {
-  return renderScript("diagnostics/exec.sh", [step, id, String(sliceBytes), ...args]);
+  return renderScript("remote/diagnostics/exec.sh", [step, id, String(sliceBytes), ...args]);
 }
 
 function renderFile(path: string, content: Buffer): string {

@@ -2,7 +2,7 @@ import type { Command } from "../../../lib/consul/commands";
 import { Host, runOnHost, Transport } from "../../../lib/transport/transport";
 import { describeStoppedHost } from "../../deployment/servers/hosts";
 
-const probe: Command = [{ script: "diagnostics/leader.sh", args: [] }];
+const probe: Command = [{ script: "remote/diagnostics/leader.sh", args: [] }];
 const probeTimeoutSeconds = 15;
 
 /**

@@ -44,7 +44,7 @@ export function readLogs(deployment: Deployment, servers: readonly Server[]): Pr
 async function readLog({ servers }: Deployment, { name, host }: Server): Promise<LogPosition | undefined> {
   showProgress(`reading the Raft log of ${name}`);
 
-  const source = `umask 077\n${stripComments(readScript("recover/read-log.sh"))}`;
+  const source = `umask 077\n${stripComments(readScript("remote/recover/read-log.sh"))}`;
   const args = [source, "read-log.sh", servers.getConsulBinary()].map(shellQuote).join(" ");
   const script = `cd ${shellQuote(servers.getDataDirectory(name))} && ${servers.consulShell} -euc ${args}`;
 

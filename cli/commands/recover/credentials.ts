@@ -84,7 +84,7 @@ export async function revokeAgentTokens(
   hosts: readonly Host[],
 ): Promise<string[]> {
   const args = [aclOwners.agents, deriveAccessorId(agentToken), shortDigest(agentToken)];
-  const output = await runOnAnyHost(deployment.servers, hosts, [{ script: "recover/old-agents.sh", args }]);
+  const output = await runOnAnyHost(deployment.servers, hosts, [{ script: "remote/recover/old-agents.sh", args }]);
   const outdated = output.split("\n").filter((name) => name !== "");
 
   if (outdated.length === 0) {

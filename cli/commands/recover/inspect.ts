@@ -30,7 +30,7 @@ async function probeHost({ servers }: Deployment, host: Host): Promise<Observati
 
   const addresses = new Map(servers.nodes.map((node) => [node.name, `${node.address}:${ports.rpc}`]));
   const args = [servers.getDataDirectory(name), ...addresses.values()];
-  const result = await runOnHost(servers, host, [{ script: "recover/inspect.sh", args }]);
+  const result = await runOnHost(servers, host, [{ script: "remote/recover/inspect.sh", args }]);
   if ("problem" in result) return { name, host, problem: result.problem };
 
   return { name, host, report: parseReport(result.output, addresses.get(name) ?? "") };

@@ -1,4 +1,4 @@
-// What a server reports about itself, as printed by lib/recover/inspect.sh.
+// What a server reports about itself, as printed by lib/remote/recover/inspect.sh.
 
 /** Identifies an entry of the Raft log. */
 export interface LogPosition {

@@ -36,7 +36,7 @@ export function createRecoverySteps(
   const backup = `recover-${formatCompactTimestamp(new Date())}`;
 
   const prepare = (targets: readonly Server[], ...args: string[]): Promise<void> =>
-    forEachServer(targets, (name) => deployment.servers.runInDataDirectory(name, "recover/prepare.sh", args));
+    forEachServer(targets, (name) => deployment.servers.runInDataDirectory(name, "remote/recover/prepare.sh", args));
 
   return [
     {
@@ -220,7 +220,7 @@ async function runFinishScript(
   return runOnAnyHost(
     deployment.servers,
     [await findHost(deployment.servers, server)],
-    [{ script: "recover/finish.sh", args }],
+    [{ script: "remote/recover/finish.sh", args }],
   );
 }
 

@@ -106,7 +106,7 @@ export function evictServer(deployment: Deployment, server: string, signal: Abor
       if (raftIds.length === 0 && !isMember) continue;
 
       const args = [server, ...raftIds].map(encodeURIComponent);
-      await runOnAnyHost(deployment.servers, [reporter], [{ script: "instance/force-leave.sh", args }]);
+      await runOnAnyHost(deployment.servers, [reporter], [{ script: "remote/consul/force-leave.sh", args }]);
       return { reasons: [`${server} has not left yet`] };
     }
     return { reasons: [] };

@@ -115,7 +115,7 @@ function createLeaveStep(deployment: Deployment, errorTitle: string, servers: re
       await gate.waitUntilUnblocked(errorTitle, undefined, async () => {
         const hosts = gate.filterActiveHosts(await deployment.servers.list(), ...servers);
         await runOnAnyHost(deployment.servers, hosts, [
-          { script: "instance/autopilot.sh", args: [String(remainingCount)] },
+          { script: "remote/consul/autopilot.sh", args: [String(remainingCount)] },
         ]);
         return { reasons: [] };
       });

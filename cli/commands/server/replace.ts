@@ -55,7 +55,7 @@ function createResetStep(deployment: Deployment, errorTitle: string, server: str
       signal.throwIfAborted();
 
       const name = `replaced-${formatCompactTimestamp(new Date())}`;
-      const output = await deployment.servers.runInDataDirectory(server, "instance/set-data-aside.sh", [name]);
+      const output = await deployment.servers.runInDataDirectory(server, "remote/instance/set-data-aside.sh", [name]);
       if (output.trim() !== "") showProgress(`  kept the old data in ${dataDirectory}/${name}`);
     },
   };

@@ -94,7 +94,7 @@ export function checkServiceRouting(
 
     const url = `http://${serviceAddress}:${port}/v1/agent/service/${context.runName}`;
     const client = context.connectFromPod(writer.name, token);
-    const status = Number(await client.runScript("verify/repeat.sh", [String(routingRequests), url]));
+    const status = Number(await client.runScript("remote/verify/repeat.sh", [String(routingRequests), url]));
     if (status === 200) return pass(hop, `the Service ${service} leads to the pod's own agent`);
     if (status !== 404) throw new Error(status === 0 ? "no response" : `status ${status}`);
 

@@ -128,7 +128,7 @@ async function describeCoreDnsFailure(
   reloadFix: string,
 ): Promise<HopCheck> {
   // A query that CoreDNS cannot forward times out too. Any response for a name of its own shows that it is reachable.
-  const control = await context.connectFromPod(reader.name, "").runScript("verify/lookup.sh", [kubernetesServiceName]);
+  const control = await context.connectFromPod(reader.name, "").runScript("remote/verify/lookup.sh", [kubernetesServiceName]);
   if (parseLookup(control).error === noResponse) {
     const fix = "Check that the CoreDNS pods in kube-system are ready, and that NetworkPolicies allow port 53";
     return fail("cluster-dns", "pod to CoreDNS: no response", fix);
@@ -149,7 +149,7 @@ async function resolveService(
   server?: string,
 ): Promise<string | undefined> {
   const args = [`${context.runName}.service.consul.`, ...(server === undefined ? [] : [server])];
-  const output = await context.connectFromPod(reader.name, "").runScript("verify/lookup.sh", args);
+  const output = await context.connectFromPod(reader.name, "").runScript("remote/verify/lookup.sh", args);
   if (output === "") return missingTool;
 
   const { addresses, error } = parseLookup(output);

@@ -21,7 +21,7 @@ export async function probePorts<T extends Destination>(
   const toArgument = ({ protocol, host, port }: Destination): string => `${protocol}/${host}/${port}`;
   const ping = encodeGossipPing(gossipKey).toString("base64");
 
-  const output = await client.runScript("verify/ports.sh", [ping, ...destinations.map(toArgument)]);
+  const output = await client.runScript("remote/verify/ports.sh", [ping, ...destinations.map(toArgument)]);
   const lines = output.split("\n");
 
   return destinations.map((destination) => {

@@ -22,7 +22,7 @@ export function createJournalReader(
         ? ["tail", unit, String(lines), String(sinceSeconds)]
         : ["next", unit, cursor, String(waitSeconds)];
 
-    const journal = parseJournal(await runScript(renderScript("diagnostics/journal.sh", args)));
+    const journal = parseJournal(await runScript(renderScript("remote/diagnostics/journal.sh", args)));
     cursor = journal.cursor ?? cursor;
     return journal.lines;
   };

@@ -30,7 +30,7 @@ export function createEcsPlatform(
 
   const runService = async (action: "stop" | "start", server: string): Promise<void> => {
     const host = await findRunningHost(transport, server);
-    const command = [{ script: "instance/service.sh", args: [action, leftMarker] }] as const;
+    const command = [{ script: "remote/instance/service.sh", args: [action, leftMarker] }] as const;
     await runOnAnyHost(transport, [host], command, serviceTimeoutSeconds);
   };
 

@@ -64,7 +64,7 @@ export async function releaseServerPod(transport: Transport, server: string): Pr
 }
 
 function buildCommand(action: "hold" | "terminate" | "release"): Command {
-  return [{ script: "pod/hold.sh", args: [action, watchdogMarker] }];
+  return [{ script: "remote/server-pod/hold.sh", args: [action, watchdogMarker] }];
 }
 
 /** A container in a crash loop does not live long enough for `kubectl exec`. */

@@ -124,7 +124,7 @@ async function listServices(consul: ConsulClient): Promise<string[]> {
 export async function listInstances(consul: ConsulClient, services: readonly string[]): Promise<Instance[]> {
   if (services.length === 0) return [];
 
-  const output = await consul.runScript("diagnostics/instances.sh", services.map(encodeURIComponent));
+  const output = await consul.runScript("remote/diagnostics/instances.sh", services.map(encodeURIComponent));
   const instances = new Map<string, Instance>();
 
   for (const line of output.split("\n").filter(Boolean)) {

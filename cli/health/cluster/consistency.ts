@@ -44,7 +44,7 @@ export async function queryConsistency(
   const dataDir = transport.getDataDirectory(first.name);
 
   const compare = async (): Promise<Comparison[]> => {
-    const results = await transport.run(hosts, [{ script: "diagnostics/consistency.sh", args: [dataDir] }]);
+    const results = await transport.run(hosts, [{ script: "remote/diagnostics/consistency.sh", args: [dataDir] }]);
     return hosts.map(({ id, name }) => parseComparison(name, results.get(id)));
   };
 

@@ -24,7 +24,7 @@ export async function queryPeers(
   const names = (settings.peers ?? []).map(({ name }) => name);
   if (names.length === 0) return [];
 
-  const command = [{ script: "diagnostics/peerings.sh", args: [] }] as const;
+  const command = [{ script: "remote/diagnostics/peerings.sh", args: [] }] as const;
   const output = await runOnAnyHost(transport, hosts, command).catch(() => undefined);
   const rows = output?.split("\n").map((line) => line.split(" "));
 

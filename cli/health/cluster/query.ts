@@ -113,7 +113,7 @@ async function queryCluster(deployment: Deployment, hosts: readonly Host[]): Pro
   const configFields = protectedFields.map((field) => `DebugConfig.${field}`).join(" ");
   const command: Command = [
     ...probeQuorum(1),
-    { script: "diagnostics/status.sh", args: [dataDir, snapshotDir, unitPattern, configFields] },
+    { script: "remote/diagnostics/status.sh", args: [dataDir, snapshotDir, unitPattern, configFields] },
   ];
   const results = await transport.run(hosts.filter(isRunning), command);
   const servers = hosts.map((host) => parseServerResult(host, results.get(host.id)));
@@ -143,8 +143,8 @@ async function queryAgents(
   hosts: readonly Host[],
 ): Promise<Pick<QueryResults, "agents" | "tokenUncertainty">> {
   const command: Command = [
-    { script: "diagnostics/agents.sh", args: [settings.version] },
-    { script: "scripts/outdated-nodes.sh", args: [buildTrustPattern(outputs.caCertificate, outputs), "all"] },
+    { script: "remote/diagnostics/agents.sh", args: [settings.version] },
+    { script: "remote/consul/outdated-nodes.sh", args: [buildTrustPattern(outputs.caCertificate, outputs), "all"] },
     ...auditTokens,
   ];
 

@@ -103,7 +103,7 @@ async function listNodes(deployment: Deployment): Promise<KubernetesNode[]> {
   return (JSON.parse(body) as { items: KubernetesNode[] }).items;
 }
 
-/** Only a pod has this metadata (pod/agent-reload.sh). An agent on a VM never had a Kubernetes node. */
+/** Only a pod has this metadata (host/agent-pod/agent-reload.sh). An agent on a VM never had a Kubernetes node. */
 function listPodAgents(servers: Deployment): Promise<string[]> {
   return listNodeNames(servers, "catalog/nodes", '"agent-revision" in Meta');
 }

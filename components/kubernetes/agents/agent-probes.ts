@@ -10,7 +10,7 @@ type Probes = Pick<inputs.core.v1.Container, "startupProbe" | "readinessProbe" |
 const unlimitedFailures = 2 ** 31 - 1;
 
 function buildScriptCommand(name: `agent-${"started" | "ready" | "alive"}.sh`, ...args: string[]): string[] {
-  return ["/bin/sh", "-c", stripComments(readScript(`pod/${name}`)), name, ...args];
+  return ["/bin/sh", "-c", stripComments(readScript(`host/agent-pod/${name}`)), name, ...args];
 }
 
 /** Returns the probes of the agent container, which must set `CONSUL_HTTP_ADDR` (docs/operations/dns.md, "Agent probes"). */

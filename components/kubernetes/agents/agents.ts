@@ -137,8 +137,8 @@ function buildDataInitContainer(
   { image, resources }: KubernetesAgentsSettings,
 ): inputs.core.v1.Container {
   // During a migration, the directory may come from a legacy agent.
-  const legacyChecks = settings.migration ? readScript("pod/legacy-checks.sh") : "";
-  const script = stripComments(legacyChecks + readScript("pod/agent-data.sh"));
+  const legacyChecks = settings.migration ? readScript("host/agent-pod/legacy-checks.sh") : "";
+  const script = stripComments(legacyChecks + readScript("host/agent-pod/agent-data.sh"));
   return {
     name: "prepare-data",
     image: resolveConsulImage(settings, image).name,

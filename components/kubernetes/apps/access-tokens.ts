@@ -169,7 +169,7 @@ function prepareAclJob(
   const { caCertificate, managementToken, serverUrls } = job.serverOutputs;
   const component = { name, namespace, labels, parent };
 
-  const files = caCertificate.apply((ca) => ({ "acl.sh": readApiScript("scripts/acl.sh"), "ca.pem": ca }));
+  const files = caCertificate.apply((ca) => ({ "acl.sh": readApiScript("host/shared/acl.sh"), "ca.pem": ca }));
   const secretFiles = pulumi.all([objects, managementToken]).apply(([objects, token]): Record<string, string> => ({
     ...Object.fromEntries(objects.map(({ file, content }) => [file, content])),
     "management-token": token,

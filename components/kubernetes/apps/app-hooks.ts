@@ -4,7 +4,7 @@ import { ContainerHooks, EnvVar, InitContainer } from "./app-access";
 
 /** The script is in the environment, so that a plain manifest gets it from a ConfigMap without mounting a volume. */
 export function buildHookVariables(): Variables {
-  return { CONSUL_POD_HOOK: stripComments(readScript("apps/pod-hook.sh")) };
+  return { CONSUL_POD_HOOK: stripComments(readScript("host/app-pod/pod-hook.sh")) };
 }
 
 const buildCommand = (action: string) => ["sh", "-c", 'eval "$CONSUL_POD_HOOK"', "sh", action];

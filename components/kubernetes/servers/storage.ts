@@ -65,7 +65,7 @@ export function buildNfsInitContainer(
   image: pulumi.Input<string>,
   resources: inputs.core.v1.ResourceRequirements,
 ): inputs.core.v1.Container {
-  const script = stripComments(readScript("pod/nfs-directory.sh"));
+  const script = stripComments(readScript("host/server-pod/nfs-directory.sh"));
 
   return {
     name: "create-directory",

@@ -16,7 +16,7 @@ export interface ManagementTokens {
   readonly keepPrevious: boolean;
 }
 
-const script = "scripts/management-token.sh";
+const script = "remote/consul/management-token.sh";
 const globalManagementPolicyId = "00000000-0000-0000-0000-000000000001";
 
 /**

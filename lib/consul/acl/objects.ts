@@ -2,7 +2,7 @@ import { stableJson } from "../node";
 import { agentsReadFeatureGates } from "../versions/releases";
 import { digest, formatUuid } from "../config/secrets";
 
-/** An ACL policy, token, auth method or binding rule, as a JSON file that scripts/acl.sh applies. */
+/** An ACL policy, token, auth method or binding rule, as a JSON file that host/shared/acl.sh applies. */
 export interface AclObject {
   /** File name, such as `policy.<name>.json`. */
   readonly file: string;
@@ -10,7 +10,7 @@ export interface AclObject {
 }
 
 /**
- * Owner labels, which are appended to an ACL object's description. The label determines which run of scripts/acl.sh
+ * Owner labels, which are appended to an ACL object's description. The label determines which run of host/shared/acl.sh
  * (its ACL_OWNER variable) may revoke the object.
  */
 export const aclOwners = {
@@ -37,7 +37,7 @@ export interface ServerAcl {
   readonly agents: readonly string[];
   /** True while migrating from a legacy cluster, whose applications may not have tokens yet. */
   readonly migrating?: boolean;
-  /** Lets scripts/sweep.sh report the health of instances whose own token was revoked. */
+  /** Lets host/shared/sweep.sh report the health of instances whose own token was revoked. */
   readonly agentsWriteServices?: boolean;
 }
 

@@ -3,12 +3,12 @@ import { ConsulNode, NodeLayout, publicFile } from "../node";
 import { readScript, stripComments } from "../scripts";
 
 /**
- * Adds scripts/sweep.sh, which wraps the agent process, to an agent's files. The script can live in the configuration
+ * Adds host/shared/sweep.sh, which wraps the agent process, to an agent's files. The script can live in the configuration
  * directory because Consul loads only JSON and HCL files from there.
  */
 export function addSweepScript(agent: ConsulNode, { configDir }: NodeLayout): ConsulNode {
   // The script waits for the servers' RPC port, which existing servers may have changed.
-  const script = stripComments(readScript("scripts/sweep.sh")).replaceAll(String(ports.rpc), String(getRpcPort(agent)));
+  const script = stripComments(readScript("host/shared/sweep.sh")).replaceAll(String(ports.rpc), String(getRpcPort(agent)));
   return { ...agent, files: [...agent.files, publicFile(`${configDir}/sweep.sh`, "0644", script)] };
 }
 

@@ -14,7 +14,7 @@ export interface TokenAudit {
   readonly failure: string | undefined;
 }
 
-export const auditTokens: Command = [{ script: "scripts/without-token.sh", args: [] }];
+export const auditTokens: Command = [{ script: "remote/consul/without-token.sh", args: [] }];
 
 /** Parses the output of `auditTokens`, which may be mixed with that of other scripts. */
 export function parseTokenAudit(output: string): TokenAudit {

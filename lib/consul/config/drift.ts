@@ -3,7 +3,7 @@
 import { getRpcVerification, Migration } from "../migration/compatibility";
 
 interface Protection {
-  /** A path in DebugConfig of /v1/agent/self. diagnostics/status.sh reports it. */
+  /** A path in DebugConfig of /v1/agent/self. remote/diagnostics/status.sh reports it. */
   readonly field: string;
   readonly expected: string;
   readonly fault: string;

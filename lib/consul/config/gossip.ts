@@ -38,7 +38,7 @@ export function buildKeyringInstallCommand(layout: NodeLayout): string {
 }
 
 /**
- * Returns a pattern for scripts/outdated-nodes.sh that matches `node_meta.trust` on nodes that can gossip with these
+ * Returns a pattern for remote/consul/outdated-nodes.sh that matches `node_meta.trust` on nodes that can gossip with these
  * keys:
  * the node's primary key is one of `keys`, and the node accepts the first of `keys`.
  */

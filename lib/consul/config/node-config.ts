@@ -341,7 +341,7 @@ export function formatTrustFingerprint(ca: string, secrets: AgentSecrets): strin
 }
 
 /**
- * Returns a POSIX regex for scripts/outdated-nodes.sh that matches `node_meta.trust` on agents with exactly these
+ * Returns a POSIX regex for remote/consul/outdated-nodes.sh that matches `node_meta.trust` on agents with exactly these
  * credentials. Without `secrets`, only the CA bundle has to match.
  */
 export function buildTrustPattern(ca: string, secrets?: AgentSecrets): string {

@@ -26,7 +26,7 @@ export interface NodeInventory {
   readonly scriptChecks: readonly string[];
 }
 
-export const listNodes: Command = [{ script: "scripts/legacy-nodes.sh", args: [] }];
+export const listNodes: Command = [{ script: "remote/consul/legacy-nodes.sh", args: [] }];
 
 const maxNamesInMessage = 25;
 

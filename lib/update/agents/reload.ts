@@ -1,4 +1,4 @@
-// Waits for running agents to apply a change of their Secret. They do that by themselves (consul/pod/agent-reload.sh).
+// Waits for running agents to apply a change of their Secret. They do that by themselves (host/agent-pod/agent-reload.sh).
 
 import { failOver, selectLastError, toError } from "../../util/failover";
 import { formatDocsPath } from "../../util/hints";

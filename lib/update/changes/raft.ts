@@ -24,6 +24,6 @@ export async function prepareToStop(
 /** Sets autopilot's min_quorum to the desired number of servers. */
 export async function setMinQuorum({ transport, log }: ServersUpdate, hosts: readonly Host[]): Promise<void> {
   const count = transport.names.length;
-  await runOnAnyHost(transport, hosts, [{ script: "instance/autopilot.sh", args: [String(count)] }]);
+  await runOnAnyHost(transport, hosts, [{ script: "remote/consul/autopilot.sh", args: [String(count)] }]);
   log.progress(`autopilot: min_quorum is now ${count}`);
 }

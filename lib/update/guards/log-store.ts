@@ -16,7 +16,7 @@ export async function checkLogStore(
     const hosts = gate.filterActiveHosts(await transport.list());
     if (hosts.length === 0) return { reasons: [] };
 
-    const results = await transport.run(hosts, [{ script: "diagnostics/log-store.sh", args: [dataDir] }]);
+    const results = await transport.run(hosts, [{ script: "remote/diagnostics/log-store.sh", args: [dataDir] }]);
     const responses = hosts.flatMap(({ id, name }) => {
       const result = results.get(id);
       return result && "output" in result ? [{ name, store: result.output.trim() }] : [];

@@ -15,7 +15,7 @@ export async function discountUnusedVersion(update: EcsUpdate, server: string, t
 
   const host = (await transport.list()).find(({ name, status }) => name === server && status === "Running");
   const args = [deployed, settings.version, getInstanceLayout(deployed).dataDir];
-  const result = host && (await runOnHost(transport, host, [{ script: "diagnostics/unused-version.sh", args }]));
+  const result = host && (await runOnHost(transport, host, [{ script: "remote/diagnostics/unused-version.sh", args }]));
 
   const isUnused = result !== undefined && "output" in result && result.output.trim() === "unused";
   return isUnused ? { ...tags, "consul-version": settings.version } : tags;

@@ -69,7 +69,7 @@ export async function prepareStatefulSetUpdate(
 
 /**
  * Kubernetes itself stops the surplus servers of a scale-down. They leave the cluster permanently if autopilot has the
- * desired number by then (lib/pod/before-stop.sh).
+ * desired number by then (lib/host/server-pod/before-stop.sh).
  */
 async function prepareScaling(update: RemoteUpdate): Promise<void> {
   const { gate, lock } = update;

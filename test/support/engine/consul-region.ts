@@ -12,7 +12,7 @@ import { createFakeTransports as createPlainTransports, readRegion, RegionCloud 
 
 const { REGION_FILE = "", REAL_CONSUL_ADDRESS, REAL_CONSUL_TOKEN_FILE = "" } = process.env;
 
-const realScripts = ["transport/exchange.sh", "peering/has-key.sh", "scripts/request.sh"];
+const realScripts = ["transport/exchange.sh", "peering/has-key.sh", "remote/consul/request.sh"];
 
 class ConsulRegionCloud extends RegionCloud {
   protected override async execute(instance: SimulatedInstance, job: Job): Promise<InvocationResult> {
@@ -41,7 +41,7 @@ function createPodTransport(count: number): Transport {
   return {
     ...pods,
     run: (hosts, command) => {
-      if (REAL_CONSUL_ADDRESS === undefined || command[0]?.script !== "scripts/request.sh") {
+      if (REAL_CONSUL_ADDRESS === undefined || command[0]?.script !== "remote/consul/request.sh") {
         return pods.run(hosts, command);
       }
       return runOnRealConsul(

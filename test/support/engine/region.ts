@@ -1,3 +1,5 @@
+import { basename } from "path";
+import { ScriptPath, scriptPaths } from "../../../lib/consul/script-paths";
 import { existsSync, readFileSync, renameSync, writeFileSync } from "fs";
 import {
   createFakePodTransport,
@@ -190,18 +192,20 @@ export function createFakeTransports() {
   return [new RegionCloud(REGION_FILE), createPodTransport] as const;
 }
 
-const renamedScripts: Readonly<Record<string, string>> = {
-  "contents/exchange.sh": "transport/exchange.sh",
-  "machine/hand-over.sh": "instance/transfer-leadership.sh",
-  "scripts/behind.sh": "scripts/outdated-nodes.sh",
-  "scripts/unwanted.sh": "scripts/stale-credentials.sh",
+const renamedScripts: Readonly<Record<string, ScriptPath>> = {
+  "machine/hand-over.sh": "remote/consul/transfer-leadership.sh",
+  "pod/certificate.sh": "remote/server-pod/certificate.sh",
+  "scripts/behind.sh": "remote/consul/outdated-nodes.sh",
+  "scripts/unwanted.sh": "remote/consul/stale-credentials.sh",
 };
 
 /** The upgrade tests run earlier releases against these fakes. Maps their script paths to the current ones. */
 export function translateLegacyScripts(command: Command): Command {
   return command.map((call) => {
-    const script = renamedScripts[call.script] ?? call.script.replace(/^machine\//, "instance/");
-    return { ...call, script: script as typeof call.script };
+    if (scriptPaths.includes(call.script)) return call;
+
+    const moved = scriptPaths.find((path) => basename(path) === basename(call.script));
+    return { ...call, script: renamedScripts[call.script] ?? moved ?? call.script };
   });
 }
 
@@ -211,14 +215,14 @@ function simulateCommand(region: Region, id: string, command: Command): CommandR
 
   const { script, args } = command[0] ?? { script: "", args: [] };
   const [first = "", second] = args;
-  if (script === "instance/quorum.sh" && instance.isConsulStopped === true) return { problem: "Consul is stopped" };
-  if (script === "instance/quorum.sh") return { output: simulateQuorumProbe(region, instance, Number(first)) };
-  if (script === "instance/certificate.sh" && first === "dates") return { output: fakeCertificateDates() };
-  if (script === "instance/upload.sh") return { output: fakeUploadKey() };
-  if (script === "diagnostics/unused-version.sh") return { output: "" };
-  if (script === "scripts/request.sh") return { output: fakeRequestOutput };
+  if (script === "remote/consul/quorum.sh" && instance.isConsulStopped === true) return { problem: "Consul is stopped" };
+  if (script === "remote/consul/quorum.sh") return { output: simulateQuorumProbe(region, instance, Number(first)) };
+  if (script === "remote/instance/certificate.sh" && first === "dates") return { output: fakeCertificateDates() };
+  if (script === "remote/instance/upload.sh") return { output: fakeUploadKey() };
+  if (script === "remote/diagnostics/unused-version.sh") return { output: "" };
+  if (script === "remote/consul/request.sh") return { output: fakeRequestOutput };
   // The servers know every management token, so a rotation has none to install.
-  if (script === "scripts/management-token.sh" && first === "find") return { output: "valid\n" };
+  if (script === "remote/consul/management-token.sh" && first === "find") return { output: "valid\n" };
   const output = region.scriptOutputs?.[script];
   if (output !== undefined) return { output };
   if (script === "snapshots/cluster.sh") {
@@ -227,23 +231,23 @@ function simulateCommand(region: Region, id: string, command: Command): CommandR
 
   region.log.push(`${instance.name}: ${summarizeCommand(command)}`);
   switch (script) {
-    case "instance/install.sh":
+    case "host/shared/install.sh":
       instance.installedVersion = first;
       break;
-    case "instance/apply.sh":
+    case "remote/instance/apply.sh":
       instance.configDigest = first;
       if (second !== "restart") return { output: "reloaded\n" };
       instance.version = instance.installedVersion ?? instance.version;
       return { output: "restarted\n" };
-    case "instance/transfer-leadership.sh":
+    case "remote/consul/transfer-leadership.sh":
       region.leader = first.replace("id-of-", "");
       break;
-    case "instance/service.sh":
+    case "remote/instance/service.sh":
       instance.isConsulStopped = first === "stop";
       break;
     case "snapshots/files.sh":
       return { output: args[2] === "safety" ? `1\t\t${second}/${args[3]}\n` : "" };
-    case "instance/autopilot.sh":
+    case "remote/consul/autopilot.sh":
       region.minQuorum = Number(first);
   }
   return { output: "" };

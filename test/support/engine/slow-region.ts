@@ -10,8 +10,8 @@ export const deliveryMs = 700;
 
 function getScriptDurationMs(command: Command): number {
   const [{ script, args } = { script: "", args: [] }] = translateLegacyScripts(command);
-  if (script === "instance/quorum.sh") return 200 + 1000 * (Number(args[0]) - 1) * Number(args[1]);
-  if (script === "instance/apply.sh") return args[1] === "restart" ? 3000 : 1000;
+  if (script === "remote/consul/quorum.sh") return 200 + 1000 * (Number(args[0]) - 1) * Number(args[1]);
+  if (script === "remote/instance/apply.sh") return args[1] === "restart" ? 3000 : 1000;
   return 200;
 }
 

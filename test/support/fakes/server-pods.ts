@@ -51,7 +51,7 @@ export class FakeServerPods {
   /** Why every command fails, by pod. */
   problems: Readonly<Record<string, string>> = {};
   /** What a script prints, by the start of its path. */
-  outputs: Record<string, string> = { "pod/server-reload.sh": "current\n" };
+  outputs: Record<string, string> = { "remote/server-pod/server-reload.sh": "current\n" };
   /** Seconds by which the nodes' clocks are behind. */
   clockLag = 0;
   /** Seconds until the servers' certificates expire. */

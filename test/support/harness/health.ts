@@ -127,7 +127,7 @@ const emptySample: Sample = {
   minQuorum: 0,
 };
 
-/** Collects the same sample as lib/instance/quorum.sh, with the requests in the same order. */
+/** Collects the same sample as lib/remote/consul/quorum.sh, with the requests in the same order. */
 async function probeServer(api: Api): Promise<Sample> {
   type Members = { Name: string; Status: number; Tags: { role: string } }[];
 

@@ -69,7 +69,7 @@ export class LocalCloud extends SimulatedCloud {
   writeAcl(objects: readonly AclObject[]): void {
     rmSync(this.aclDir, { recursive: true, force: true });
     mkdirSync(this.aclDir);
-    writeFileSync(join(this.aclDir, "acl.sh"), readApiScript("scripts/acl.sh"), { mode: 0o700 });
+    writeFileSync(join(this.aclDir, "acl.sh"), readApiScript("host/shared/acl.sh"), { mode: 0o700 });
     for (const { file, content } of objects) writeFileSync(join(this.aclDir, file), content, { mode: 0o600 });
   }
 
@@ -86,9 +86,9 @@ export class LocalCloud extends SimulatedCloud {
 
   protected async execute({ name }: SimulatedInstance, job: Job): Promise<InvocationResult> {
     const [call] = job.command;
-    if (call?.script === "instance/install.sh") return this.install(name, call.args);
-    if (call?.script === "instance/upload.sh") return reportSimulatedResult({ output: fakeUploadKey() });
-    if (call?.script === "instance/apply.sh") return this.queueApply(name, ...(call.args as [string, string]));
+    if (call?.script === "host/shared/install.sh") return this.install(name, call.args);
+    if (call?.script === "remote/instance/upload.sh") return reportSimulatedResult({ output: fakeUploadKey() });
+    if (call?.script === "remote/instance/apply.sh") return this.queueApply(name, ...(call.args as [string, string]));
     return this.runShell(name, job.script, job.timeoutSeconds);
   }
 
@@ -129,7 +129,7 @@ export class LocalCloud extends SimulatedCloud {
     const script = [
       `export CONSUL_LIB=${lib} CONSUL_BIN=${join(lib, "consul")}`,
       `set -- ${args.map((arg) => `'${arg}'`).join(" ")}`,
-      readScript("instance/install.sh"),
+      readScript("host/shared/install.sh"),
     ];
     return this.runShell(server, script.join("\n"));
   }

@@ -234,7 +234,7 @@ export class Migration {
     const dataDir = join(this.cluster.dir, node, "data");
     mkdirSync(join(this.cluster.dir, node), { recursive: true });
     renameSync(this.legacy.getDataDir(client.name), dataDir);
-    execFileSync("sh", ["-c", readScript("pod/legacy-checks.sh"), "legacy-checks.sh", dataDir]);
+    execFileSync("sh", ["-c", readScript("host/agent-pod/legacy-checks.sh"), "legacy-checks.sh", dataDir]);
 
     this.cluster.start(node);
     await this.waitForAgent(client.address);

@@ -27,8 +27,8 @@ export async function takeSnapshot(
   }
 
   // The scripts must be in the same directory, as on an instance.
-  writeFileSync(join(bin, "snapshot.sh"), readScript("snapshots/snapshot.sh"));
-  writeFileSync(join(bin, "oss-put.sh"), readScript("snapshots/oss-put.sh"));
+  writeFileSync(join(bin, "snapshot.sh"), readScript("host/shared/snapshot.sh"));
+  writeFileSync(join(bin, "oss-put.sh"), readScript("host/shared/oss-put.sh"));
 
   const { address } = cluster.node(server);
   const { stdout } = await promisify(execFile)(

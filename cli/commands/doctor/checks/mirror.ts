@@ -43,7 +43,7 @@ async function checkMirror(context: ServersContext): Promise<Finding[]> {
   return attemptEach([...files], (file) => checkFile(context, bucket, file));
 }
 
-/** What lib/instance/install.sh downloads. */
+/** What lib/host/shared/install.sh downloads. */
 export function listFiles(context: ServersContext, server: Server): string[] {
   requireSettings(context, server.sources.instanceType);
   const { version, downloadSha256 } = context.settings;

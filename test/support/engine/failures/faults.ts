@@ -35,7 +35,7 @@ function useFakeServers({ script }: Fault): void {
     if (call?.script === script) return fail();
 
     const results = await run(ids, command, seconds);
-    const isLock = call?.script === "scripts/request.sh" && call.args[1] === "txn?consistent";
+    const isLock = call?.script === "remote/consul/request.sh" && call.args[1] === "txn?consistent";
     return isLock ? new Map(ids.map((id) => [id, { output: transact(call.args[2] ?? "") }])) : results;
   };
   useFakeTransports(() => ({ cloud, pods }));

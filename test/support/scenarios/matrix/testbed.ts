@@ -168,7 +168,7 @@ export class Testbed {
     for (const { file, content } of objects) writeFileSync(join(dir, file), content, { mode: 0o600 });
 
     const servers = cluster.nodes.filter(({ role }) => role === "server");
-    await runCommand("sh", ["-c", readApiScript("scripts/acl.sh"), "acl.sh", dir], {
+    await runCommand("sh", ["-c", readApiScript("host/shared/acl.sh"), "acl.sh", dir], {
       PATH: process.env.PATH,
       CONSUL_HTTP_ADDR: servers.map(({ address }) => `http://${address}:${ports.http}`).join(" "),
       CONSUL_HTTP_TOKEN_FILE: cluster.tokenFile,
@@ -187,7 +187,7 @@ export class Testbed {
     const bin = join(cluster.dir, "snapshot");
     const script = join(bin, "snapshot.sh");
     mkdirSync(bin, { recursive: true });
-    writeFileSync(script, readScript("snapshots/snapshot.sh"));
+    writeFileSync(script, readScript("host/shared/snapshot.sh"));
     rmSync(join(bin, "consul"), { force: true });
     symlinkSync(this.consul.binary, join(bin, "consul"));
 

@@ -747,7 +747,7 @@ class StatusCloud extends FakeCloud {
     const quorum = super.respond(server, probeQuorum());
     const scripts = listScripts(command);
 
-    if (scripts === "instance/quorum.sh diagnostics/status.sh" && "output" in quorum) {
+    if (scripts === "remote/consul/quorum.sh remote/diagnostics/status.sh" && "output" in quorum) {
       const samples = quorum.output.split("\n").slice(0, Number(command[0]?.args[0]));
       const facts = [
         `version ${serverVersion}`,
@@ -757,7 +757,7 @@ class StatusCloud extends FakeCloud {
       ];
       return { output: [...samples, ...facts].join("\n") };
     }
-    if (scripts === "diagnostics/agents.sh scripts/outdated-nodes.sh scripts/without-token.sh") {
+    if (scripts === "remote/diagnostics/agents.sh remote/consul/outdated-nodes.sh remote/consul/without-token.sh") {
       return { output: "members 2\nconsul-1\nconsul-2\nconsul-3\n" };
     }
     return quorum;
@@ -777,8 +777,8 @@ class CloudWithSlowProbe extends StatusCloud {
 
   override async run(ids: readonly string[], command: Command) {
     const scripts = listScripts(command);
-    if (scripts === "instance/quorum.sh") await once(this.events, "agents");
-    if (scripts.startsWith("diagnostics/agents.sh")) this.events.emit("agents");
+    if (scripts === "remote/consul/quorum.sh") await once(this.events, "agents");
+    if (scripts.startsWith("remote/diagnostics/agents.sh")) this.events.emit("agents");
     return super.run(ids, command);
   }
 }
@@ -907,7 +907,7 @@ describe("the status command", () => {
     const { code, stdout } = await runStatus(["prod"], cloud);
 
     equal(code, 0, stdout);
-    equal(cloud.commands.filter(([call]) => call?.script === "diagnostics/consistency.sh").length, 1);
+    equal(cloud.commands.filter(([call]) => call?.script === "remote/diagnostics/consistency.sh").length, 1);
   });
 
   it("checks for an unfinished restore even if a leader is elected just after its first query", async () => {
@@ -918,7 +918,7 @@ describe("the status command", () => {
     doesNotMatch(stdout, /no leader/);
   });
 
-  for (const scripts of ["instance/quorum.sh", "instance/quorum.sh diagnostics/status.sh"]) {
+  for (const scripts of ["remote/consul/quorum.sh", "remote/consul/quorum.sh remote/diagnostics/status.sh"]) {
     it(`exits with 1 if only ${scripts} fails on a server`, async () => {
       const cloud = new StatusCloud(fakeServers);
       const respond = cloud.respond.bind(cloud);

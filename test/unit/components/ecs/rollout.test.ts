@@ -36,18 +36,18 @@ function describeCommand(instanceIds: readonly string[], command: Command): stri
   const servers = instanceIds.map(toServerName).join(" ");
 
   if (isQuorumProbe(command)) return `probe ${servers}`;
-  if (summary.startsWith("instance/transfer-leadership.sh")) {
+  if (summary.startsWith("remote/consul/transfer-leadership.sh")) {
     return `transfer leadership to ${summary.replace(/.* id-of-/, "")}`;
   }
-  if (summary.startsWith("scripts/outdated-nodes.sh")) return "find outdated nodes";
-  if (summary.startsWith("scripts/stale-credentials.sh")) return "find stale credentials";
-  if (summary.startsWith("instance/install.sh")) return `install ${summary.split(" ")[1] ?? ""} on ${servers}`;
-  if (summary.startsWith("instance/certificate.sh")) return `renew ${servers}`;
-  if (summary.startsWith("instance/upload.sh")) return `upload to ${servers}`;
-  if (summary.startsWith("instance/grow.sh")) return `${summary} on ${servers}`;
-  if (summary.startsWith("instance/apply.sh")) return `${summary.split(" ")[2] ?? ""} ${servers}`;
-  if (summary.startsWith("diagnostics/unused-version.sh")) return "check version";
-  if (summary === "scripts/keyring.sh use") return "use key";
+  if (summary.startsWith("remote/consul/outdated-nodes.sh")) return "find outdated nodes";
+  if (summary.startsWith("remote/consul/stale-credentials.sh")) return "find stale credentials";
+  if (summary.startsWith("host/shared/install.sh")) return `install ${summary.split(" ")[1] ?? ""} on ${servers}`;
+  if (summary.startsWith("remote/instance/certificate.sh")) return `renew ${servers}`;
+  if (summary.startsWith("remote/instance/upload.sh")) return `upload to ${servers}`;
+  if (summary.startsWith("remote/instance/grow.sh")) return `${summary} on ${servers}`;
+  if (summary.startsWith("remote/instance/apply.sh")) return `${summary.split(" ")[2] ?? ""} ${servers}`;
+  if (summary.startsWith("remote/diagnostics/unused-version.sh")) return "check version";
+  if (summary === "remote/consul/keyring.sh use") return "use key";
   return summary.includes("acl.sh") ? "remove old secrets" : "?";
 }
 
@@ -146,21 +146,21 @@ class FaultyCloud extends FakeCloud {
     if (isQuorumProbe(command)) return this.respondToProbe(name);
 
     const summary = summarizeCommand(command);
-    if (summary.startsWith("instance/install.sh")) return this.installResult;
-    if (summary.startsWith("instance/grow.sh")) return this.growResult;
-    if (summary.startsWith("diagnostics/unused-version.sh")) return { output: this.isVersionUnused ? "unused\n" : "" };
-    if (summary.startsWith("instance/upload.sh")) return super.respond(name, command);
-    if (summary.startsWith("instance/apply.sh")) return this.applyResults.shift() ?? super.respond(name, command);
-    if (summary.startsWith("scripts/stale-credentials.sh")) return { output: this.staleCredentials };
-    if (summary.startsWith("scripts/outdated-nodes.sh")) {
+    if (summary.startsWith("host/shared/install.sh")) return this.installResult;
+    if (summary.startsWith("remote/instance/grow.sh")) return this.growResult;
+    if (summary.startsWith("remote/diagnostics/unused-version.sh")) return { output: this.isVersionUnused ? "unused\n" : "" };
+    if (summary.startsWith("remote/instance/upload.sh")) return super.respond(name, command);
+    if (summary.startsWith("remote/instance/apply.sh")) return this.applyResults.shift() ?? super.respond(name, command);
+    if (summary.startsWith("remote/consul/stale-credentials.sh")) return { output: this.staleCredentials };
+    if (summary.startsWith("remote/consul/outdated-nodes.sh")) {
       // The script also lists servers, which the rollout must ignore.
       return { output: [...this.outdatedNodes, "consul-1", ""].join("\n") };
     }
 
-    const problem = summary.startsWith("instance/certificate.sh renew") ? this.renewalErrors[name] : undefined;
+    const problem = summary.startsWith("remote/instance/certificate.sh renew") ? this.renewalErrors[name] : undefined;
     if (problem !== undefined) return { problem, ran: true };
 
-    if (summary.startsWith("instance/transfer-leadership.sh")) this.leader = summary.replace(/.* id-of-/, "");
+    if (summary.startsWith("remote/consul/transfer-leadership.sh")) this.leader = summary.replace(/.* id-of-/, "");
     return { output: "" };
   }
 
@@ -734,7 +734,7 @@ describe("EcsRollout", () => {
     it("grows the file system without the quorum gate", async () => {
       await resize(20, 40);
 
-      deepEqual(cloud.log, ["instance/grow.sh /opt/consul 42949672960 on consul-2"]);
+      deepEqual(cloud.log, ["remote/instance/grow.sh /opt/consul 42949672960 on consul-2"]);
     });
 
     it("does nothing if the size is the same, the instance is stopped, or in a preview", async () => {
@@ -848,7 +848,7 @@ describe("EcsRollout", () => {
 
       deepEqual(cloud.filterLog("transfer leadership"), []);
       match(
-        renderInstanceCommand([{ script: "instance/transfer-leadership.sh", args: ["a'b"] }]),
+        renderInstanceCommand([{ script: "remote/consul/transfer-leadership.sh", args: ["a'b"] }]),
         /sh -s -- 'a'\\''b' <</,
       );
     });
@@ -1444,7 +1444,7 @@ describe("EcsRollout", () => {
 
       await converge(createRollout());
 
-      equal(cloud.commands.map(summarizeCommand).at(-1), "instance/autopilot.sh 3");
+      equal(cloud.commands.map(summarizeCommand).at(-1), "remote/consul/autopilot.sh 3");
     });
   });
 

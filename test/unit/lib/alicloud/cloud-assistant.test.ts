@@ -9,7 +9,7 @@ import { Command, renderInstanceCommand } from "../../../../lib/consul/commands"
 import { CommandResult, NonRetryableError } from "../../../../lib/transport/transport";
 import { useTempDirPerTest } from "../../../support/runner/temp-dir";
 
-const placeholder: Command = [{ script: "instance/certificate.sh", args: [] }];
+const placeholder: Command = [{ script: "remote/instance/certificate.sh", args: [] }];
 
 /** Lines that compress poorly, like the names of services with random suffixes. */
 function listServices(count: number): string {
@@ -130,7 +130,7 @@ describe("runCommand", () => {
   });
 
   it("rejects a command that is too long before it is sent", async () => {
-    const command: Command = [{ script: "instance/certificate.sh", args: ["a".repeat(18_000)] }];
+    const command: Command = [{ script: "remote/instance/certificate.sh", args: ["a".repeat(18_000)] }];
     const invoke = () => Promise.reject(new Error("sent"));
 
     await rejects(runCommand(invoke, ["i-1"], command, 1), NonRetryableError);

@@ -26,7 +26,7 @@ type Call = Record<string, string>;
 /** A status of 0 closes the connection without a response. */
 type ApiResponse = readonly [status: number, body: object];
 
-const testCommand: Command = [{ script: "instance/transfer-leadership.sh", args: ["it's $HOME"] }];
+const testCommand: Command = [{ script: "remote/consul/transfer-leadership.sh", args: ["it's $HOME"] }];
 
 /** Restores in place. If process.env were replaced, os.homedir() would no longer see changes to HOME. */
 function restoreEnv(snapshot: NodeJS.ProcessEnv): void {

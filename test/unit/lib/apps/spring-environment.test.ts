@@ -29,7 +29,7 @@ describe("the Spring properties that an application may have set", () => {
   });
 
   it("are named by the startup probe if they count as detected", () => {
-    const script = stripComments(readScript("apps/pod-hook.sh"));
+    const script = stripComments(readScript("host/app-pod/pod-hook.sh"));
     const messages = script.replaceAll("$discovery", "spring.cloud.consul.discovery");
     const missing = [...detectedProperties].filter(([, text]) => !messages.includes(text));
 

@@ -90,7 +90,7 @@ describe("QuorumGate", () => {
       await gate.waitUntilNotNeeded("cannot stop", ["a", "e"]);
       await oldGate.waitUntilNotNeeded("cannot stop", ["a", "e"]);
 
-      deepEqual([commands, oldCommands], [["instance/transfer-leadership.sh id-of-d"], []]);
+      deepEqual([commands, oldCommands], [["remote/consul/transfer-leadership.sh id-of-d"], []]);
     });
   });
 
@@ -102,7 +102,7 @@ describe("QuorumGate", () => {
   for (const [name, wait] of Object.entries(waits)) {
     describe(`${name}, if a leadership transfer has no effect`, () => {
       const ledByB = { names: three, peers: ["b", "a", "c"] };
-      const transfers = ["instance/transfer-leadership.sh id-of-a", "instance/transfer-leadership.sh id-of-c"];
+      const transfers = ["remote/consul/transfer-leadership.sh id-of-a", "remote/consul/transfer-leadership.sh id-of-c"];
       const settings = { gate: { waitMinutes: 0.05, skip: [] } };
 
       it("tries another peer", async () => {

@@ -1,4 +1,4 @@
-/** What lib/scripts/sweep.sh does about a check whose token was revoked, with an agent token that can only remove. */
+/** What lib/host/shared/sweep.sh does about a check whose token was revoked, with an agent token that can only remove. */
 import type { AgentProcess } from "./environment";
 import type { Check } from "./servers";
 

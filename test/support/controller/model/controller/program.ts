@@ -15,6 +15,6 @@ export interface Program {
 export function buildProgram(checkout = resolve(__dirname, "../../../../..")): Program {
   return {
     files: compileController(checkout, { agentPods, agentPort: 8500, namespaces: [shop] }),
-    sweepKnowsController: readFileSync(resolve(checkout, "lib/scripts/sweep.sh"), "utf8").includes("pod:"),
+    sweepKnowsController: readFileSync(resolve(checkout, "lib/host/shared/sweep.sh"), "utf8").includes("pod:"),
   };
 }

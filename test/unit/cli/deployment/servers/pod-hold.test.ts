@@ -20,7 +20,7 @@ describe("holdServerPod", () => {
       list: () => Promise.resolve([{ name, id: name, status: "Running" }]),
       run: (_hosts, command) => {
         actions.push(...command.map(({ args }) => args[0]));
-        const args = ["-euc", readScript("pod/hold.sh"), "hold.sh", "hold", join(directory, "marker")];
+        const args = ["-euc", readScript("remote/server-pod/hold.sh"), "hold.sh", "hold", join(directory, "marker")];
         const output = execFileSync("/bin/sh", args, { env: { PATH: directory }, encoding: "utf8" });
         return Promise.resolve(new Map([[name, { output }]]));
       },

@@ -69,11 +69,11 @@ describe("PodRollout", () => {
 
   it("sets autopilot's min_quorum before a scale-up and a scale-down", async () => {
     await prepare(createRollout({ count: 5 }), {}, true);
-    deepEqual(pods.log, ["instance/autopilot.sh 5"]);
+    deepEqual(pods.log, ["remote/consul/autopilot.sh 5"]);
 
     pods = new FakeServerPods(5);
     await prepare(createRollout({ count: 3 }), {}, true);
-    deepEqual(pods.log, ["instance/autopilot.sh 3"]);
+    deepEqual(pods.log, ["remote/consul/autopilot.sh 3"]);
   });
 
   it("does not scale while a server is unresponsive, unless gate.skip lists it", async () => {
@@ -86,7 +86,7 @@ describe("PodRollout", () => {
 
     await prepare(createRollout({ count: 5, skip: ["consul-server-2"] }), {}, true);
 
-    deepEqual(pods.log, ["instance/autopilot.sh 5"]);
+    deepEqual(pods.log, ["remote/consul/autopilot.sh 5"]);
   });
 
   it("waits for nodes that are not configured with the new gossip key yet", async () => {
@@ -95,7 +95,7 @@ describe("PodRollout", () => {
 
     for (const prepareStep of [(rollout: PodRollout) => prepare(rollout, deployed), prepareSecret]) {
       pods = new FakeServerPods();
-      pods.outputs["scripts/outdated-nodes.sh"] = "node-7\n";
+      pods.outputs["remote/consul/outdated-nodes.sh"] = "node-7\n";
       await rejects(
         prepareStep(createRollout({ gossipGeneration: 2 })),
         /not configured with the gossip keys .*node-7/,
@@ -103,7 +103,7 @@ describe("PodRollout", () => {
 
       pods = new FakeServerPods();
       await prepareStep(createRollout({ gossipGeneration: 2 }));
-      deepEqual(pods.log, ["scripts/outdated-nodes.sh", "scripts/keyring.sh use"]);
+      deepEqual(pods.log, ["remote/consul/outdated-nodes.sh", "remote/consul/keyring.sh use"]);
     }
   });
 
@@ -145,7 +145,7 @@ describe("PodRollout", () => {
 
   describe("reloading", () => {
     it("fails if a kubelet does not deliver the revision", async () => {
-      pods.outputs["pod/server-reload.sh"] = "previous\n";
+      pods.outputs["remote/server-pod/server-reload.sh"] = "previous\n";
 
       await rejects(reloadServerPods(createRollout().update, pods.ref), /consul-server-0: its kubelet has not updated/);
     });
@@ -171,7 +171,7 @@ describe("PodRollout", () => {
   it("applies ACL policies and tokens through a shell in a server pod", async () => {
     await resolveIfKnown(createRollout().converge("done", {}));
 
-    deepEqual(pods.log, ["scripts/acl.sh"]);
+    deepEqual(pods.log, ["host/shared/acl.sh"]);
     const script = renderPlainCommand(pods.commands[0] ?? []);
     ok(script.includes(aclObjects[0]?.content ?? "none"));
     match(script, /ACL_OWNER='consul-alicloud:servers' sh -s -- "\$secrets"/);
@@ -181,20 +181,20 @@ describe("PodRollout", () => {
     const cleanUp = () => resolveIfKnown(createRollout().retireCredentials("done"));
 
     await cleanUp();
-    match(pods.log.join(), /^scripts\/stale-credentials\.sh \S+$/);
+    match(pods.log.join(), /^remote\/consul\/stale-credentials\.sh \S+$/);
 
-    pods.outputs["scripts/stale-credentials.sh"] = "key\n";
+    pods.outputs["remote/consul/stale-credentials.sh"] = "key\n";
     await cleanUp();
-    match(pods.log.at(-1) ?? "", /^scripts\/acl\.sh; scripts\/keyring\.sh only$/);
+    match(pods.log.at(-1) ?? "", /^host\/shared\/acl\.sh; remote\/consul\/keyring\.sh only$/);
 
-    pods.outputs["scripts/outdated-nodes.sh"] = "node-7\n";
+    pods.outputs["remote/consul/outdated-nodes.sh"] = "node-7\n";
     await cleanUp();
     match(messages.at(-1) ?? "", /old gossip key, token or CA: node-7\. The old keys and tokens were kept/);
   });
 
   for (const gossipGeneration of [1, 2]) {
     it(`postpones the cleanup if gate.skip lists every server, at generation ${gossipGeneration}`, async () => {
-      pods.outputs["scripts/stale-credentials.sh"] = "key\n";
+      pods.outputs["remote/consul/stale-credentials.sh"] = "key\n";
 
       await resolveIfKnown(createRollout({ skip: listPodNames(3), gossipGeneration }).retireCredentials("done"));
 

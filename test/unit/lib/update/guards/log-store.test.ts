@@ -21,7 +21,7 @@ describe("checkLogStore", () => {
 
   function inspect(name: string): CommandResult {
     if (name === "hung") return { problem: "timed out" };
-    const args = ["-c", readScript("diagnostics/log-store.sh"), "sh", join(directory, name)];
+    const args = ["-c", readScript("remote/diagnostics/log-store.sh"), "sh", join(directory, name)];
     return { output: execFileSync("sh", args, { encoding: "utf8" }) };
   }
 

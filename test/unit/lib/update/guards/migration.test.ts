@@ -26,7 +26,7 @@ const done = createSettings({});
  */
 async function check(from: Settings, to: Settings, inventories: (string[] | Error)[], audit = ""): Promise<string> {
   const run = ([call]: readonly { script: string }[]) => {
-    if (call?.script === "scripts/without-token.sh") return Promise.resolve(audit);
+    if (call?.script === "remote/consul/without-token.sh") return Promise.resolve(audit);
 
     const rows = (inventories.length > 1 ? inventories.shift() : inventories[0]) ?? new Error("unexpected query");
     return rows instanceof Error ? Promise.reject(rows) : Promise.resolve([ownServer, ...rows].join("\n"));

@@ -83,7 +83,7 @@ class RepairableCloud extends FakeCloud {
       // Any other error is retried for 30 s.
       throw new NonRetryableError("the snapshot failed");
     }
-    if (script !== "instance/apply.sh") return super.respond(name, command);
+    if (script !== "remote/instance/apply.sh") return super.respond(name, command);
     if (this.applyProblem !== undefined) {
       return { problem: this.applyProblem, ran: this.applyProblem !== assistantOfflineMessage };
     }

@@ -128,7 +128,7 @@ describe("rollOutServerPods", () => {
 
       deepEqual(
         pods.log.slice(0, 5).map((line) => line.replace(/ \/.*/, "")),
-        ["patch secret-a", ...Array<string>(3).fill("pod/server-reload.sh"), "delete consul-server-2"],
+        ["patch secret-a", ...Array<string>(3).fill("remote/server-pod/server-reload.sh"), "delete consul-server-2"],
       );
     });
   });

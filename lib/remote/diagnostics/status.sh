@@ -1,0 +1,53 @@
+# shellcheck shell=sh
+# status.sh DATA_DIRECTORY SNAPSHOT_DIRECTORY UNIT_PATTERN FIELDS: prints a server's status, one name and value per line.
+# An argument is empty if the platform has no such thing. Unavailable values are omitted. FIELDS are space-separated
+# paths in /v1/agent/self.
+# @include host/shared/json.sh
+# @include remote/diagnostics/reboot-required.sh
+export API_SECONDS=3
+report() { [ -z "$2" ] || echo "$1 $2"; }
+
+# shellcheck disable=SC2086 # Each field is one argument.
+if self=$(api_rows agent/self . Config.Version DebugConfig.BindAddr $4 2>/dev/null); then
+  report version "$(printf '%s\n' "$self" | cut -f 1)"
+  report config "$(printf '%s\n' "$self" | cut -f 3- | tr '\t' ,)"
+
+  # Check the certificate that the server presents: the file may hold one that Consul has not loaded.
+  address=$(printf '%s\n' "$self" | cut -f 2)
+  report certificate "$(curl -skv --noproxy '*' -m 5 -o /dev/null "https://$address:8501/v1/status/leader" 2>&1 |
+    sed -n 's/^\* *expire date: //p')"
+fi
+
+# measure -k|-i PATH...: prints the total and the free KiB or inodes of the fullest file system. Some have no inode limit.
+measure() {
+  df -P "$@" 2>/dev/null |
+    awk 'NR > 1 && $2 > 0 && (!total || $4 / $2 < free / total) { total = $2; free = $4 } END { if (total) print total, free }'
+}
+
+report disk "$(measure -k "$1")"
+report inodes "$(measure -i "$1")"
+
+if [ -n "$2" ]; then
+  # Names start with a timestamp, so the last one is the newest.
+  newest=
+  for file in "$2"/*.snap; do [ ! -e "$file" ] || newest=${file##*/}; done
+  report snapshot "$newest"
+fi
+
+metrics=$(api_body GET 'kv/consul-snapshot/metrics?raw' 2>/dev/null) || metrics=
+case $metrics in *consul_snapshot_last_success*) report metrics "$metrics" ;; esac
+
+if [ -n "$3" ]; then
+  systemctl list-units --failed --plain --no-legend "$3" | while read -r unit _; do report failed "$unit"; done
+  [ ! -e /usr/local/lib/consul/catch-up.sh ] || [ -x /usr/sbin/nft ] || report missing nftables
+  report reboot "$(check_reboot_required '')"
+
+  # A hardened image has several partitions. alerts/checks.py has the same list.
+  report system-disk "$(measure -k / /var/lib /var/log /var/tmp)"
+  report system-inodes "$(measure -i / /var/lib /var/log /var/tmp)"
+
+  # Only while the alerts run (alerts/incidents.py).
+  find /run/consul-alerts/state -mmin -2 2>/dev/null | while read -r file; do
+    json_rows 'flapping.*' . <"$file" | while read -r incident; do report flapping "$incident"; done
+  done
+fi
