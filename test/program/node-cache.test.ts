@@ -41,6 +41,17 @@ describe("consul:agents.cache", () => {
     assert.deepEqual(listAppAddresses(run), agentAddresses);
   });
 
+  it("requests twice the agent's CPU, or as much as a lower limit allows", async () => {
+    const readRequest = async (name: string, cache: object): Promise<string | undefined> => {
+      const { resources } = await runWith({ cache: { enabled: true, ...cache } });
+      const daemonSet = resources.find((resource) => resource.name === name && resource.type.endsWith(":DaemonSet"));
+      return /"requests":\{"cpu":"(\w+)"/.exec(JSON.stringify(daemonSet?.inputs.spec))?.[1];
+    };
+
+    assert.deepEqual([await readRequest("consul-agent", {}), await readRequest("consul-cache", {})], ["100m", "200m"]);
+    assert.equal(await readRequest("consul-cache", { resources: { limits: { cpu: "50m" } } }), "50m");
+  });
+
   it("rejects values that nginx cannot use, and an address filter that the cache would defeat", async () => {
     await assert.rejects(runWith({ cache: { maxAge: "500ms" } }), /maxAge.*from 1s/);
     await assert.rejects(runWith({ cache: { keyPrefixes: ["/config"] } }), /leading slash/);

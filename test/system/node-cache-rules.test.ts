@@ -1,6 +1,6 @@
 import assert from "assert/strict";
 import { randomBytes, randomUUID } from "crypto";
-import { once } from "events";
+import { once, setMaxListeners } from "events";
 import fc from "fast-check";
 import { createServer, IncomingMessage, RequestListener, Server, ServerResponse } from "http";
 import { setTimeout as sleep } from "timers/promises";
@@ -633,6 +633,57 @@ describe("the node-local cache, in front of scripted agents", function () {
     client.abort();
 
     await Promise.all([assert.rejects(query), once(response, "close")]);
+  });
+
+  it("holds 9,000 watches, and rejects more, but no lookup, heartbeat or probe", async () => {
+    const held: ServerResponse[] = [];
+    local = (request, response) => (request.url?.includes("index=") ? held.push(response) : response.end("[]"));
+    const client = new AbortController();
+    setMaxListeners(0, client.signal);
+    const watch = () => call(`${lookup}&index=5`, { signal: client.signal }).catch(() => undefined);
+
+    try {
+      // In batches that fit into the accept queues.
+      for (let count = 50; count < 9000; count += 50) {
+        for (let added = 0; added < 50; added++) void watch();
+        while (held.length < count) await sleep(1);
+      }
+      const excess = await Promise.race(Array.from({ length: 100 }, watch));
+      const others = await Promise.all([call(lookup), put("agent/check/pass/orders"), call("/metrics")]);
+
+      assert.equal(excess?.status, 429);
+      assert.deepEqual(new Set(others.map(({ status }) => status)), new Set([200]));
+      assert.ok(cache.readPeakMemory() < 512 - 64, `${cache.readPeakMemory()} MiB leave no room for the store`);
+    } finally {
+      client.abort();
+    }
+  });
+
+  it("passes the lookups that queue up straight to the agent, and still answers them if it fails", async () => {
+    const sendWhileStarved = async (): Promise<Reply[]> => {
+      process.kill(cache.workerPid, "SIGSTOP");
+      const replies = Promise.all(Array.from({ length: 400 }, () => call(lookup)));
+      await sleep(1000);
+      process.kill(cache.workerPid, "SIGCONT");
+      return replies;
+    };
+    const summarize = (replies: Reply[]) => new Set(replies.map(({ status, body }) => `${status} ${String(body)}`));
+
+    local = reply(200, "[]");
+    assert.deepEqual(summarize(await sendWhileStarved()), new Set(["200 []"]));
+    const [, handled] = /"local"} (\d+)/.exec(await read("/metrics")) ?? [];
+    assert.ok(Number(handled) < 400, `the scripts have handled ${handled}`);
+
+    local = noLeader;
+    assert.deepEqual(summarize(await sendWhileStarved()), new Set(["200 []"]));
+  });
+
+  it("sends heartbeats over one connection", async () => {
+    const sourcePorts = new Set<number | undefined>();
+    local = (request, response) =>
+      request.resume().on("end", () => response.end(String(sourcePorts.add(request.socket.remotePort).size)));
+
+    for (let count = 0; count < 3; count++) assert.equal(String((await put("agent/check/pass/orders")).body), "1");
   });
 
   it("finishes open queries while its replacement takes over the port", async () => {
