@@ -776,7 +776,7 @@ export interface ConsulClusterArgs {
          */
         requests?: {
           /**
-           * CPU request of the container. Default: "20m".
+           * CPU request of the container. Default: "200m".
            */
           cpu?: number | string;
           /**
