@@ -55,7 +55,9 @@ export function parseApplyResult(output: string): ApplyResult {
 
 /** Installs the keys on every member and makes the first one primary. */
 export function useGossipKeys(keys: GossipKeys, managementToken: string): Command {
-  return [{ script: "remote/consul/keyring.sh", args: ["use"], files: { keyring: formatKeyring(keys) }, managementToken }];
+  return [
+    { script: "remote/consul/keyring.sh", args: ["use"], files: { keyring: formatKeyring(keys) }, managementToken },
+  ];
 }
 
 export function removeOtherKeys(keys: GossipKeys): Command {

@@ -161,13 +161,21 @@ const brokenDisk = {
 
 /** Why Consul does not respond on a running host, by `Sample.unit`. */
 const unitStateDiagnoses: Readonly<Record<string, Omit<Blocker, "server">>> = {
-  "start-pre": { message: "is installing Consul", hint: journalHint, runbook: formatDocsPath("runbooks/troubleshooting.md#consul-cannot-be-installed") },
+  "start-pre": {
+    message: "is installing Consul",
+    hint: journalHint,
+    runbook: formatDocsPath("runbooks/troubleshooting.md#consul-cannot-be-installed"),
+  },
   "auto-restart": { message: "has Consul in a restart loop", hint: journalHint },
   "crash-loop": {
     message: "has Consul in a restart loop",
     hint: `correct or revert the change that caused this, or ${journalHint}`,
   },
-  dead: { message: "has not started Consul yet", hint: journalHint, runbook: formatDocsPath("runbooks/troubleshooting.md#consul-does-not-start-on-a-server") },
+  dead: {
+    message: "has not started Consul yet",
+    hint: journalHint,
+    runbook: formatDocsPath("runbooks/troubleshooting.md#consul-does-not-start-on-a-server"),
+  },
   unmounted: {
     message: "cannot use its data disk",
     hint: `attach the correct disk, or repair or erase this one (${unmountedRunbook})`,

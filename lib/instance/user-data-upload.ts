@@ -40,7 +40,9 @@ export async function applyUserData(
 
   let publicKey = "";
   for (const [index, part] of parts.entries()) {
-    const result = await run([{ script: "remote/instance/upload.sh", args: [], environment: describePart(index, part) }]);
+    const result = await run([
+      { script: "remote/instance/upload.sh", args: [], environment: describePart(index, part) },
+    ]);
     if ("problem" in result) return result;
     publicKey = result.output;
   }

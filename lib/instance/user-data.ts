@@ -127,7 +127,11 @@ function assembleWithout(server: ServerInstanceConfig, programPaths: readonly st
   const body = [
     `start=${restartDigest}`,
     `programs="${programs.map(formatProgramReference).join(" ")}"`,
-    ...renderBoothookBody(included, ["host/shared/api.sh", "host/shared/staged-files.sh", "host/server/converge.sh"], setup),
+    ...renderBoothookBody(
+      included,
+      ["host/shared/api.sh", "host/shared/staged-files.sh", "host/server/converge.sh"],
+      setup,
+    ),
   ];
 
   const configDigest = digest([...header, ...body].join("\n")).slice(0, 16);

@@ -18,7 +18,10 @@ const loadedRevisionPath = `${watchdogDir}/revision`;
 
 /** Prints the revision of the Secret that the server has loaded. */
 export const reloadServer: Command = [
-  { script: "remote/server-pod/server-reload.sh", args: [secretDir, loadedRevisionPath, getKeyringPaths(podLayout).live] },
+  {
+    script: "remote/server-pod/server-reload.sh",
+    args: [secretDir, loadedRevisionPath, getKeyringPaths(podLayout).live],
+  },
 ];
 
 export function buildServerPodCommand({ name, command, files }: ConsulNode): string[] {

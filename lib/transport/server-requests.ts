@@ -13,7 +13,12 @@ export function createServerSend(transport: Pick<Transport, "list" | "run">): Se
 
   async function sendTo(host: Host, request: Request): Promise<Response | Error> {
     const args = [request.method, request.path, String(request.body ?? "")];
-    const result = await runOnHost(transport, host, [{ script: "remote/consul/request.sh", args }], commandTimeoutSeconds);
+    const result = await runOnHost(
+      transport,
+      host,
+      [{ script: "remote/consul/request.sh", args }],
+      commandTimeoutSeconds,
+    );
     if ("problem" in result) return new Error(`${host.name}: ${result.problem}`);
 
     const [, text = "", status] = /^(.*) (\d{3})\s*$/s.exec(result.output) ?? [];

@@ -101,7 +101,10 @@ describe("a change that would delete an object in use", function () {
   }
 
   itInFullRun("is rejected before anything changes: another log store, which only the servers can tell", async () => {
-    updateRegion(project.regionFile, (region) => void (region.scriptOutputs = { "remote/diagnostics/log-store.sh": "wal" }));
+    updateRegion(
+      project.regionFile,
+      (region) => void (region.scriptOutputs = { "remote/diagnostics/log-store.sh": "wal" }),
+    );
     const change = {
       "servers.extraConfig.raft_logstore.backend": "boltdb",
       "agents.leaveOnStop": true,

@@ -426,7 +426,9 @@ describe("the snapshot command on a local cluster", function () {
 
     await eventually("status compares the keys", async () => {
       const servers = createDeployment(consul.stack).servers;
-      const results = await servers.run(await servers.list(), [{ script: "remote/diagnostics/consistency.sh", args: [""] }]);
+      const results = await servers.run(await servers.list(), [
+        { script: "remote/diagnostics/consistency.sh", args: [""] },
+      ]);
       match(JSON.stringify([...results.values()]), /too-large keys/);
     });
     await runMeasured("list");

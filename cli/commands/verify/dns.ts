@@ -128,7 +128,9 @@ async function describeCoreDnsFailure(
   reloadFix: string,
 ): Promise<HopCheck> {
   // A query that CoreDNS cannot forward times out too. Any response for a name of its own shows that it is reachable.
-  const control = await context.connectFromPod(reader.name, "").runScript("remote/verify/lookup.sh", [kubernetesServiceName]);
+  const control = await context
+    .connectFromPod(reader.name, "")
+    .runScript("remote/verify/lookup.sh", [kubernetesServiceName]);
   if (parseLookup(control).error === noResponse) {
     const fix = "Check that the CoreDNS pods in kube-system are ready, and that NetworkPolicies allow port 53";
     return fail("cluster-dns", "pod to CoreDNS: no response", fix);

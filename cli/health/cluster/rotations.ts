@@ -30,7 +30,10 @@ export async function queryUnsyncedServices(
   const results = await Promise.all(
     hosts.map(async (host, index) => {
       const args = index === 0 ? [host.name, "agents"] : [host.name];
-      return parseResult(host, await runOnHost(transport, host, [{ script: "remote/consul/unsynced-services.sh", args }]));
+      return parseResult(
+        host,
+        await runOnHost(transport, host, [{ script: "remote/consul/unsynced-services.sh", args }]),
+      );
     }),
   );
   return { instances: results.flatMap(({ instances }) => instances).sort(), gaps: results.flatMap(({ gaps }) => gaps) };

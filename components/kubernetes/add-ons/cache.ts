@@ -17,7 +17,14 @@ import { createDaemonSetRollout } from "../agents/agent-rollout";
 import { buildFieldRefEnvVar } from "../apps/app-environment";
 import { ClusterAccess } from "../cluster/cluster";
 import { createComponent, createNodeLocalService, createServiceAccount, skipAwait } from "../cluster/objects";
-import { buildNodeAffinity, buildPodMetadata, buildPodSpec, buildTmpMount, createConfigMount, Mount } from "../cluster/pod";
+import {
+  buildNodeAffinity,
+  buildPodMetadata,
+  buildPodSpec,
+  buildTmpMount,
+  createConfigMount,
+  Mount,
+} from "../cluster/pod";
 
 type Resources = KubernetesAgentsSettings["cache"]["resources"];
 

@@ -1,6 +1,11 @@
 import type { Secret } from "@pulumi/kubernetes/core/v1/secret";
 import * as pulumi from "@pulumi/pulumi";
-import { buildAgentPodCommand, buildReloadedFiles, buildStartupFiles, reloadStateDir } from "../../../lib/pod/agent-files";
+import {
+  buildAgentPodCommand,
+  buildReloadedFiles,
+  buildStartupFiles,
+  reloadStateDir,
+} from "../../../lib/pod/agent-files";
 import { reloadablePodLayout } from "../../../lib/pod/pod";
 import { connectToApi } from "../../../lib/kubernetes/api";
 import { runStep } from "../../../lib/update/run";

@@ -8,7 +8,10 @@ import { readScript, stripComments } from "../scripts";
  */
 export function addSweepScript(agent: ConsulNode, { configDir }: NodeLayout): ConsulNode {
   // The script waits for the servers' RPC port, which existing servers may have changed.
-  const script = stripComments(readScript("host/shared/sweep.sh")).replaceAll(String(ports.rpc), String(getRpcPort(agent)));
+  const script = stripComments(readScript("host/shared/sweep.sh")).replaceAll(
+    String(ports.rpc),
+    String(getRpcPort(agent)),
+  );
   return { ...agent, files: [...agent.files, publicFile(`${configDir}/sweep.sh`, "0644", script)] };
 }
 

@@ -7,7 +7,8 @@ import { Fault, injectedMessage, Scenario } from "./scenario";
 
 // An import would be a read-only copy.
 const lifecycle = require("../../../../components/lifecycle") as typeof import("../../../../components/lifecycle");
-const guard = require("../../../../components/guards/update-guard") as typeof import("../../../../components/guards/update-guard");
+const guard =
+  require("../../../../components/guards/update-guard") as typeof import("../../../../components/guards/update-guard");
 const polling = require("../../../../lib/util/poll") as typeof import("../../../../lib/util/poll");
 
 /** Without `skipWaits`. */

@@ -146,13 +146,19 @@ export const failures: Readonly<Record<string, Failure>> = {
     prepare: loseServer,
   },
   "the hook that validates agents": inHook("components/kubernetes/agents/agent-rollout.ts", "-validate", newImage),
-  "the hook that lists broken nodes": inHook("components/kubernetes/agents/agent-rollout.ts", "-broken-nodes", newImage),
+  "the hook that lists broken nodes": inHook(
+    "components/kubernetes/agents/agent-rollout.ts",
+    "-broken-nodes",
+    newImage,
+  ),
   "the hook before a Job": inHook("components/kubernetes/cluster/job-image.ts", "-watch-image", newImage),
   "the hook after a Job": inHook("components/kubernetes/cluster/job-image.ts", "-unwatch-image", newImage),
   "the hook of the provider": inHook("components/kubernetes/cluster/provider-config.ts", "-cluster-move", {
     "cluster.context": "alias",
   }),
-  "the hook of the StatefulSet": onPods(inHook("components/kubernetes/servers/rollout.ts", "-step", { raftMultiplier: 2 })),
+  "the hook of the StatefulSet": onPods(
+    inHook("components/kubernetes/servers/rollout.ts", "-step", { raftMultiplier: 2 }),
+  ),
   "the hook of the servers' Secret": onPods(
     inHook("components/kubernetes/servers/rollout.ts", "-reload", { "gossip.alsoAccepted": [2] }),
   ),

@@ -259,7 +259,9 @@ describe("evaluating the status of a deployment", () => {
   for (const [unit, runbook] of Object.entries(bootRunbooks)) {
     it(`names the runbook that covers the boot state ${unit}`, () => {
       const down = { leader: null, health: null, raft: null, members: null, self: null, unit };
-      const results = buildResults({ sample: (sample, name) => void (name === "consul-2" && Object.assign(sample, down)) });
+      const results = buildResults({
+        sample: (sample, name) => void (name === "consul-2" && Object.assign(sample, down)),
+      });
 
       equal(evaluateHealth(stack, results, now).status.runbooks[0], `docs/runbooks/${runbook}`);
     });

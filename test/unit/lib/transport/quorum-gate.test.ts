@@ -102,7 +102,10 @@ describe("QuorumGate", () => {
   for (const [name, wait] of Object.entries(waits)) {
     describe(`${name}, if a leadership transfer has no effect`, () => {
       const ledByB = { names: three, peers: ["b", "a", "c"] };
-      const transfers = ["remote/consul/transfer-leadership.sh id-of-a", "remote/consul/transfer-leadership.sh id-of-c"];
+      const transfers = [
+        "remote/consul/transfer-leadership.sh id-of-a",
+        "remote/consul/transfer-leadership.sh id-of-c",
+      ];
       const settings = { gate: { waitMinutes: 0.05, skip: [] } };
 
       it("tries another peer", async () => {

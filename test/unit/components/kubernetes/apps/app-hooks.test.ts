@@ -1,7 +1,11 @@
 import { deepEqual, doesNotMatch } from "assert/strict";
 import { parse } from "yaml";
 import { ContainerHooks, InitContainer } from "../../../../../components/kubernetes/apps/app-access";
-import { buildHookVariables, buildInitContainer, containerHooks } from "../../../../../components/kubernetes/apps/app-hooks";
+import {
+  buildHookVariables,
+  buildInitContainer,
+  containerHooks,
+} from "../../../../../components/kubernetes/apps/app-hooks";
 import { readProjectFile } from "../../../../support/project/project-files";
 
 /** Parses the manual's YAML block that starts with a key. */

@@ -11,7 +11,8 @@ describe("legacy-checks.sh", function () {
   this.timeout(60_000);
   const directory = useTempDirPerTest();
 
-  const run = () => execFileSync("sh", ["-c", readScript("host/agent-pod/legacy-checks.sh"), "legacy-checks.sh", directory]);
+  const run = () =>
+    execFileSync("sh", ["-c", readScript("host/agent-pod/legacy-checks.sh"), "legacy-checks.sh", directory]);
   const path = (name: string) => join(directory, "checks", name);
 
   function writeChecks(files: Record<string, string>): void {

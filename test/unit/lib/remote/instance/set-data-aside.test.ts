@@ -8,7 +8,9 @@ import { useTempDirPerTest } from "../../../../support/runner/temp-dir";
 describe("set-data-aside.sh", () => {
   const directory = useTempDirPerTest();
   const run = (copy: string): string =>
-    execFileSync("sh", ["-euc", readScript("remote/instance/set-data-aside.sh"), "sh", copy], { cwd: directory }).toString();
+    execFileSync("sh", ["-euc", readScript("remote/instance/set-data-aside.sh"), "sh", copy], {
+      cwd: directory,
+    }).toString();
 
   it("moves Consul's state, keeps snapshots and earlier copies, and does nothing the second time", () => {
     const kept = ["lost+found", "recover-1", "replaced-1", "snapshots"];
