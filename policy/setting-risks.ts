@@ -169,6 +169,7 @@ export const securityRules: readonly RiskRule[] = [
   ["agents.controller.enabled", turnedOn, "The controller gets a token that can write the applications' services"],
   ["agents.injection.enabled", turnedOn, "A label gives a pod the token of an application in its namespace"],
   ["machines", added, "The outputs get user data with the gossip key and the agents' token"],
+  ["exportSecrets", turnedOn, "Each stack that references this one may store the management token and every key"],
 
   ["apps", removed, keepsTokens],
   ["apps[]", removed, "Its token is revoked. Instances that still run can no longer register or read their keys"],

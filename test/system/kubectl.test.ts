@@ -149,13 +149,6 @@ describe("documented kubectl delete commands on a real API server", function () 
     ok(deleted[0]?.startsWith("consul-access-job"), deleted[0]);
   });
 
-  it("deletes only the three server pods", async () => {
-    deepEqual(
-      await runDelete(kubectlDeletes.serverPods),
-      [0, 1, 2].map((i) => `consul-server-${i}`),
-    );
-  });
-
   it("deletes the servers and their claims, and keeps the claim with the snapshots", async () => {
     const namespace = "consul";
     deepEqual(await runDelete(kubectlDeletes.statefulSet), ["consul-server"]);

@@ -70,8 +70,8 @@ describe("files generated from the settings schema", () => {
     ok(listSettings(jsonSchema()).length > 120);
   });
 
-  it("introduce the reference tables with a valid example", () => {
-    const example = /```yaml\n(config:[\s\S]*?)```/.exec(read(tablesFile))?.[1] ?? "";
+  it("accept the README's example", () => {
+    const example = /```yaml\n(config:[\s\S]*?)```/.exec(read("README.md"))?.[1] ?? "";
     const { config } = parse(example) as { config: Block };
 
     ok(validate({ config }), JSON.stringify(validate.errors));
