@@ -31,7 +31,7 @@ export function createCachePreflight(cluster: ClusterAccess): Preflight {
   };
 }
 
-/** For a `beforeUpdate` hook of the agents' DaemonSet. @throws if the update removes a cache that is advertised */
+/** Also for a `beforeUpdate` hook of the agents' DaemonSet. @throws if the update removes a cache that is advertised */
 export async function checkCacheRemoval(
   cluster: ClusterAccess,
   { oldInputs }: Pick<pulumi.ResourceHookArgs, "oldInputs">,
