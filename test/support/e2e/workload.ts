@@ -102,6 +102,19 @@ export function buildPendingPod(options: WorkloadOptions, nodeName: string): obj
   };
 }
 
+/** A pod that saturates a node, with the CPU request of five applications. */
+export function buildBusyPod(options: WorkloadOptions, nodeName: string): object {
+  const container = {
+    name: "busy",
+    image: images.node,
+    command: ["node", "/workload/busy.js"],
+    env: buildAccess("orders", options).environment,
+    resources: { requests: { cpu: "1" } },
+  };
+  const metadata = { name: "busy", namespace: appNamespace };
+  return { apiVersion: "v1", kind: "Pod", metadata, spec: { nodeName, containers: [container] } };
+}
+
 /** Runs a script of pods/ in one of the probes' pods. @returns its output */
 export function runInProbe(kubectl: Kubectl, script: string, ...args: string[]): Promise<string> {
   return kubectl.run(["exec", "-n", appNamespace, "daemonset/probe", "--", "node", `/workload/${script}`, ...args]);

@@ -1,8 +1,9 @@
 /** What the node-local cache costs: its own failures, and latency. */
+import { setTimeout as sleep } from "timers/promises";
 import { cacheName } from "../../../../lib/node-cache/config";
 import { KubeNode } from "../../e2e/node";
 import { consulNamespace, Testbed } from "../../e2e/testbed";
-import { runInProbe } from "../../e2e/workload";
+import { appNamespace, buildBusyPod, runInProbe } from "../../e2e/workload";
 import { quantile } from "../../harness/load";
 import { countRestarts } from "./faults";
 import { ClusterEvent, expectLocalImpact, expectNoImpact, timeUntil } from "./scenario";
@@ -31,6 +32,22 @@ export const cacheUpdate: ClusterEvent = {
         "no agent restarts": agents === 0,
       },
     };
+  },
+  targets: expectNoImpact,
+};
+
+export const busyNode: ClusterEvent = {
+  name: "A node's applications use all its CPU, and send 100 lookups a second",
+  async inject(testbed) {
+    const { deployment, kubectl, nodes } = testbed;
+
+    const { agents, caches } = await countRestarts(testbed, async () => {
+      await kubectl.apply(buildBusyPod(deployment, nodes[1].name));
+      await kubectl.run(["wait", "-n", appNamespace, "pod/busy", "--for=condition=Ready", "--timeout=300s"]);
+      await sleep(60_000);
+      await kubectl.run(["delete", "pod/busy", "-n", appNamespace, "--now"]);
+    });
+    return { targets: { "nothing restarts": agents + caches === 0 } };
   },
   targets: expectNoImpact,
 };

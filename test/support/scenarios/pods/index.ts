@@ -1,5 +1,5 @@
 import { agentRollout, badImage, hungAgent, isolatedAgent, rolloutWithNotReadyNode, unknownNames } from "./agents";
-import { cacheCost, cacheCrash, cacheUpdate, hungCache } from "./cache";
+import { busyNode, cacheCost, cacheCrash, cacheUpdate, hungCache } from "./cache";
 import {
   apiServerOutage,
   crashWithoutApiServer,
@@ -71,6 +71,7 @@ export const scenarios: readonly PodScenario[] = [
   apiServerOutage,
   crashWithoutApiServer,
   snapshotRestore,
+  busyNode,
   cacheUpdate,
   cacheCrash,
   hungCache,
