@@ -22,8 +22,10 @@ export async function rollOutServerPods(update: RemoteUpdate, ref: StatefulSetRe
   const isUnfinished = pods.some(({ isOutdated }) => isOutdated);
 
   // The fix may be outside the template, such as a login. The kubelet would try again only after up to five minutes.
-  if (isUnfinished || !hasReadyMajority(pods)) {
-    for (const pod of pods.filter(({ isOutdated, cannotStart }) => cannotStart && !isOutdated)) {
+  const stuck = pods.filter(({ isOutdated, cannotStart }) => cannotStart && !isOutdated);
+  if (stuck.length > 0 && (isUnfinished || !hasReadyMajority(pods))) {
+    const servers = await probeRunningServers(update);
+    for (const pod of stuck.filter((suspect) => isDown(suspect, servers))) {
       await runStep(update, steps.replaceServerPod, ref, pod);
     }
   }

@@ -41,11 +41,13 @@ export function summarizeServerPod(name: string, pod: Pod | undefined, revision:
   const containers = listContainerStatuses(pod);
   const restarts = Math.max(0, ...containers.map(({ restartCount = 0 }) => restartCount));
 
+  const consul = findConsul(containers);
+
   // The deletion timestamp is the end of the grace period.
-  const runningSince = containers.at(-1)?.state?.running?.startedAt;
+  const runningSince = consul?.state?.running?.startedAt;
   const seconds = (now - Date.parse(metadata.deletionTimestamp ?? runningSince ?? metadata.creationTimestamp)) / 1000;
   const isNew = (state === "creating" || state === "running") && restarts === 0 && seconds < maxStartSeconds;
-  const hasRun = restarts > 0 || containers.at(-1)?.state?.terminated !== undefined;
+  const hasRun = restarts > 0 || consul?.state?.terminated !== undefined;
 
   return {
     name,
@@ -58,10 +60,15 @@ export function summarizeServerPod(name: string, pod: Pod | undefined, revision:
   };
 }
 
+/** A webhook may have added containers, and the kubelet sorts their statuses by name. */
+export function findConsul<T extends { readonly name?: string }>(containers: readonly T[] = []): T | undefined {
+  return containers.find(({ name }) => name === "consul");
+}
+
 function getState(pod: Pod): PodState {
   if (pod.metadata.deletionTimestamp !== undefined) return "terminating";
   if (isPodReady(pod)) return "ready";
-  if (pod.status.containerStatuses?.[0]?.state?.running !== undefined) return "running";
+  if (findConsul(pod.status.containerStatuses)?.state?.running !== undefined) return "running";
   if (explainNotRunning(pod) === undefined) return "creating";
   return pod.spec.nodeName === undefined ? "unscheduled" : "failing";
 }

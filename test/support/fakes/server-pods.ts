@@ -9,8 +9,11 @@ import type { CommandResult, Host, Transport } from "../../../lib/transport/tran
 import type { StatefulSetRef } from "../../../lib/update/server-pods/stateful-set";
 import { formatCertificateDates } from "../fixtures/quorum-samples";
 
-/** `unready` runs for an hour without joining. `cut off` has a status from before a crash, and is a healthy voter. */
-export type FakePodState = "ready" | "unready" | "crashing" | "no image" | "unschedulable" | "cut off";
+/**
+ * `unready` runs for an hour without joining. `cut off` has a status from before a crash, and is a healthy voter. So is
+ * `bad sidecar`, in which another container crashes.
+ */
+export type FakePodState = "ready" | "unready" | "crashing" | "no image" | "unschedulable" | "cut off" | "bad sidecar";
 
 interface FakePod {
   state: FakePodState;
@@ -21,18 +24,20 @@ interface FakePod {
 
 const longAgo = new Date(0).toISOString();
 const crash = { exitCode: 1, reason: "Error", message: "==> Starting Consul agent...\n==> Failed to set up logging\n" };
-const crashStatus = {
-  containerStatuses: [
-    { restartCount: 3, state: { waiting: { reason: "CrashLoopBackOff" } }, lastState: { terminated: crash } },
-  ],
+const crashing = {
+  restartCount: 3,
+  state: { waiting: { reason: "CrashLoopBackOff" } },
+  lastState: { terminated: crash },
 };
-const running = { containerStatuses: [{ state: { running: { startedAt: longAgo } } }] };
+const crashStatus = { containerStatuses: [{ name: "consul", ...crashing }] };
+const running = { containerStatuses: [{ name: "consul", state: { running: { startedAt: longAgo } } }] };
 
 const statuses: Readonly<Record<FakePodState, Pod["status"]>> = {
   ready: { ...running, conditions: [{ type: "Ready", status: "True" }] },
   unready: running,
   crashing: crashStatus,
   "cut off": crashStatus,
+  "bad sidecar": { containerStatuses: [{ name: "agent", ...crashing }, ...running.containerStatuses] },
   "no image": { containerStatuses: [{ image: "wrong/consul", state: { waiting: { reason: "ImagePullBackOff" } } }] },
   unschedulable: { conditions: [{ type: "PodScheduled", status: "False", message: "0/3 nodes are available" }] },
 };
@@ -91,7 +96,7 @@ export class FakeServerPods {
   }
 
   private describeHost(name: string, state: FakePodState): Host {
-    return { id: name, name, status: state === "ready" || state === "unready" ? "Running" : "Pending" };
+    return { id: name, name, status: ["ready", "unready", "bad sidecar"].includes(state) ? "Running" : "Pending" };
   }
 
   private handle(method: string, path: string): object {
@@ -131,7 +136,7 @@ export class FakeServerPods {
 
   private formatSamples(server: string): string {
     const names = [...this.pods.keys()];
-    const isHealthy = (name: string) => ["ready", "cut off"].includes(this.pods.get(name)?.state ?? "");
+    const isHealthy = (name: string) => ["ready", "cut off", "bad sidecar"].includes(this.pods.get(name)?.state ?? "");
     const hasLeader = isHealthy(server) && names.filter(isHealthy).length * 2 > names.length;
 
     // This version cannot transfer leadership.

@@ -140,6 +140,14 @@ describe("rollOutServerPods", () => {
       deepEqual({ log: pods.log, warnings }, { log: [], warnings: [] });
     });
 
+    it("does not take the crash of an injected container for Consul's", async () => {
+      for (const ordinal of [0, 1, 2]) pods.set(ordinal, { state: "bad sidecar" });
+
+      await rollOut();
+
+      deepEqual(pods.deleted, []);
+    });
+
     it("only warns about a broken pod while the others have quorum", async () => {
       pods.set(2, { state: "crashing" });
 
