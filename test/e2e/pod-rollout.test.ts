@@ -1,6 +1,7 @@
 // Updates of server pods that fail, and their repair. The tests run in order.
 
-import { deepEqual, equal, match, ok } from "assert/strict";
+import { deepEqual, equal, match, ok, rejects } from "assert/strict";
+import { podLayout } from "../../lib/pod/pod";
 import { DevStack, serverPods, useDevStack } from "../support/e2e/dev-stack";
 import { imageRegistry } from "../support/e2e/images";
 import { isPodReady } from "../support/e2e/kubectl";
@@ -105,6 +106,7 @@ describe("a rollout of server pods", function () {
       match(await failUp(changes), /cannot be stopped without losing quorum while consul-server-2 is lost/);
 
       deepEqual(await dev.listContainerIds("server"), containers);
+      match(await dev.stacks.pulumi("preview -s dev --non-interactive"), /an earlier rollout is unfinished/);
     });
 
     it("resumes when that server is back, also after it is killed", async () => {
@@ -127,11 +129,13 @@ describe("a rollout of server pods", function () {
   });
 
   describe("after `destroy`", () => {
-    it("finds the data on the retained volumes", async () => {
+    it("finds the data on the retained volumes, and revokes the old management token", async () => {
+      const oldToken = await dev.exec(serverPods[0], "cat", `${podLayout.secretDir}/management-token`);
       await dev.stacks.pulumi("destroy -s dev --yes --skip-preview");
       await dev.up();
 
       equal(await dev.consul("kv", "get", "rollout/key"), "kept\n");
+      await rejects(dev.exec(serverPods[0], "consul", "acl", "token", "list", `-token=${oldToken.trim()}`), /403/);
     });
   });
 

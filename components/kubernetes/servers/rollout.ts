@@ -17,12 +17,13 @@ import {
   prepareStatefulSetUpdate,
 } from "../../../lib/update/platforms/pods";
 import { runStep } from "../../../lib/update/run";
-import { readStatefulSet, StatefulSetRef } from "../../../lib/update/server-pods/stateful-set";
-import { discountUnusedVersion, isDowngrade } from "../../../lib/update/server-pods/unused-version";
+import { readServerPods, readStatefulSet, StatefulSetRef } from "../../../lib/update/server-pods/stateful-set";
+import { changesVersion, discountUnusedVersion } from "../../../lib/update/server-pods/unused-version";
 import { checkLiveCluster, listCheckedValues, repairManagementToken } from "../../../lib/update/servers";
 import { steps } from "../../../lib/update/steps";
 import type { RemoteUpdate } from "../../../lib/update/update";
-import { applyInPreviewToo, createHook, createLog, runAfter } from "../../lifecycle";
+import { withTimeout } from "../../../lib/util/poll";
+import { applyInPreviewToo, createHook, createLog, isUpdating, runAfter } from "../../lifecycle";
 import { createRunError } from "../../pulumi/failure";
 import { resolveOutput } from "../../pulumi/resolve-output";
 import { createTrustReaders, retireCredentialsAfter, RolloutArgs } from "../../servers/rollout";
@@ -34,6 +35,8 @@ export interface PodRolloutArgs extends RolloutArgs {
   readonly trust: RolloutArgs["trust"] & Pick<Trust, "acl">;
   readonly getKubectlOptions: () => Promise<KubectlOptions>;
 }
+
+const previewTimeoutMs = 30_000;
 
 type LiveObject = Parameters<typeof resolveLiveMetadata>[0];
 
@@ -54,11 +57,12 @@ export class PodRollout {
     return {
       triggers: { servers: listCheckedValues(update) },
       check: async (state, changed) => {
-        if (changed.length === 0) return;
-
         // In another namespace, the update creates new servers.
         const [statefulSet] = listStored(state, "StatefulSet", "server");
         if (statefulSet === undefined || readNamespace(statefulSet) !== namespace) return;
+
+        if (!isUpdating()) return this.warnAboutOutdatedPods(statefulSet.outputs);
+        if (changed.length === 0) return;
 
         // The export may not show yet that `--refresh` has found the StatefulSet deleted.
         const ref = await this.connect(statefulSet.outputs);
@@ -68,7 +72,22 @@ export class PodRollout {
         checkTargetChange(update, deployed);
         await checkLiveCluster(update, [deployed], podLayout.dataDir);
       },
+      runsInPreview: "always",
     };
+  }
+
+  /** An update replaces these although no resource differs. A preview must also work without the cluster. */
+  private async warnAboutOutdatedPods(statefulSet?: LiveObject): Promise<void> {
+    const reading = this.connect(statefulSet).then((ref) => (ref ? readServerPods(ref) : []));
+    const pods = await withTimeout(
+      reading.catch(() => []),
+      previewTimeoutMs,
+      [],
+    );
+
+    const names = pods.filter(({ isOutdated }) => isOutdated).map(({ name }) => name);
+    if (names.length === 0) return;
+    this.update.log.warn(`an earlier rollout is unfinished, so this update replaces the pods ${names.join(", ")}`);
   }
 
   /** Creates the StatefulSet's `beforeUpdate` hook. */
@@ -77,7 +96,7 @@ export class PodRollout {
 
     const readStored = async ({ oldInputs, oldOutputs }: pulumi.ResourceHookArgs): Promise<Deployed> => {
       const stored = readTarget(oldInputs);
-      const ref = isDowngrade(stored, update.settings.version) ? await this.connect(oldOutputs) : undefined;
+      const ref = changesVersion(stored, update.settings.version) ? await this.connect(oldOutputs) : undefined;
       return ref ? discountUnusedVersion(ref, stored, update.settings.version) : stored;
     };
 

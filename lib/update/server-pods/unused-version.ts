@@ -1,18 +1,22 @@
 import { isNewer } from "../../consul/versions/releases";
 import type { RolloutTarget } from "../../consul/versions/upgrade";
 import { listContainerStatuses } from "../../kubernetes/pod";
-import { hasNoContainer, ServerPod } from "./pod-state";
+import { findConsul, hasNoContainer, ServerPod } from "./pod-state";
 import { readServerPods, readStatefulSet, StatefulSetRef } from "./stateful-set";
 
 /** The controller creates the first pods at once. */
 const maxCreationDelayMs = 60_000;
 
-export function isDowngrade({ "consul-version": deployed }: Partial<RolloutTarget>, desiredVersion: string): boolean {
-  return deployed !== undefined && isNewer(deployed, desiredVersion);
+export function changesVersion(
+  { "consul-version": deployed }: Partial<RolloutTarget>,
+  desiredVersion: string,
+): boolean {
+  return deployed !== undefined && deployed !== desiredVersion;
 }
 
 /**
  * The StatefulSet has a new version before any pod has. If none could start with it, an earlier one is no downgrade.
+ * And until all have it, a later one is an upgrade from theirs.
  * @returns the target, with the version that the pods have run
  */
 export async function discountUnusedVersion(
@@ -20,11 +24,13 @@ export async function discountUnusedVersion(
   deployed: Partial<RolloutTarget>,
   desiredVersion: string,
 ): Promise<Partial<RolloutTarget>> {
-  if (!isDowngrade(deployed, desiredVersion)) return deployed;
+  if (!changesVersion(deployed, desiredVersion)) return deployed;
 
   const [{ metadata }, pods] = await Promise.all([readStatefulSet(ref), readServerPods(ref)]);
   const isUnused = pods.every((pod) => hasNeverRun(pod, Date.parse(metadata.creationTimestamp)));
-  const version = isUnused ? desiredVersion : findPreviousVersion(pods);
+  const isDowngrade = isNewer(deployed["consul-version"] ?? "", desiredVersion);
+  const downgradedFrom = isUnused ? desiredVersion : findPreviousVersion(pods);
+  const version = isDowngrade ? downgradedFrom : findOutdatedVersion(pods);
   return version === undefined ? deployed : { ...deployed, "consul-version": version };
 }
 
@@ -37,12 +43,18 @@ function hasNeverRun(pod: ServerPod, statefulSetCreatedAt: number): boolean {
   return !hasExited && Date.parse(object.metadata.creationTimestamp) - statefulSetCreatedAt < maxCreationDelayMs;
 }
 
-/** The version in the image tag of the other pods, if the rollout has failed at its first one. */
+/** The version of the other pods, if the rollout has failed at its first one. */
 function findPreviousVersion(pods: readonly ServerPod[]): string | undefined {
   const updated = pods.filter(({ isOutdated }) => !isOutdated);
   if (updated.length > 1 || !updated.every(hasNoContainer)) return undefined;
 
-  const images = pods.filter(({ isOutdated }) => isOutdated).map(({ object }) => object?.spec.containers[0]?.image);
+  return findOutdatedVersion(pods);
+}
+
+/** From their image tags. Undefined unless they agree. */
+function findOutdatedVersion(pods: readonly ServerPod[]): string | undefined {
+  const outdated = pods.filter(({ isOutdated }) => isOutdated);
+  const images = outdated.map(({ object }) => findConsul(object?.spec.containers)?.image);
   const versions = new Set(images.map((image = "") => /:(\d+\.\d+\.\d+)(@|$)/.exec(image)?.[1]));
   return versions.size === 1 ? [...versions][0] : undefined;
 }

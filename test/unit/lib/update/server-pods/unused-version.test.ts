@@ -36,4 +36,12 @@ describe("discountUnusedVersion, for server pods", () => {
     pods.set(0, { state: "crashing" });
     equal(await readVersion(), "1.22.9");
   });
+
+  it("upgrades from the version of the pods that a blocked rollout has not replaced", async () => {
+    pods.template = { revision: "b", image: "hashicorp/consul:1.22.9" };
+
+    const deployed = await discountUnusedVersion(pods.ref, { "consul-version": "1.22.9" }, "2.1.1");
+
+    equal(deployed["consul-version"], "1.22.3");
+  });
 });
