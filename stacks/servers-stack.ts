@@ -3,6 +3,7 @@ import { unknownValue } from "../components/pulumi/decrypted-state";
 import { createRunError } from "../components/pulumi/failure";
 import { getRun } from "../components/pulumi/run";
 import { exportDecryptedStack } from "../components/pulumi/stack-state";
+import type { Scope } from "../components/scope";
 import { clusterComponentType, storedOutputsType } from "../lib/update/resource-names";
 import { consulOutputs } from "./outputs";
 import type { ServerOutputs } from "./server-types";
@@ -18,16 +19,24 @@ export interface ServersStack {
 }
 
 /** Reads the stack in consul:serversStack. If that exports no secrets, they come from its state. */
-export function readServersStack(stackName: string, opts: pulumi.CustomResourceOptions): ServersStack {
+export function readServersStack(stackName: string, { opts }: Scope, exportSecrets: boolean): ServersStack {
   const reference = new pulumi.StackReference(stackName, undefined, opts);
   const exported = consulOutputs(reference);
   const { datacenter, retryJoin, serverNames, serverUrls, caCertificate, expiry, consulVersion } = exported;
 
   const stored = pulumi
     .all([reference.getOutput("managementToken"), caCertificate])
-    .apply(async ([token, ca]: [unknown, string]) =>
-      token === undefined ? await readStoredSecrets(stackName, ca) : undefined,
-    );
+    .apply(async ([token, ca]: [unknown, string]) => {
+      if (token !== undefined) return undefined;
+
+      // A ConsulCluster, which is the parent, exports nothing by itself.
+      if (exportSecrets && opts.parent === undefined) {
+        void pulumi.log.warn(
+          `this stack exports the secrets that ${stackName} does not. Set consul:exportSecrets to false`,
+        );
+      }
+      return await readStoredSecrets(stackName, ca);
+    });
 
   function readSecret<Name extends SecretName>(name: Name): ServerOutputs[Name] {
     const select = (secrets: StoredSecrets | undefined): unknown => secrets?.[name] ?? exported[name];
