@@ -102,7 +102,8 @@ function formatMissingCommit(missing: MissingCommit | undefined): string[] {
     : `**The branch may be behind.** The job did not find the deployed commit ${missing.hash} in its history.`;
   return [
     `${finding} What was deployed since the branch started appears below as being undone. ` +
-      "Merge the default branch into this one, or rebase it, to see only its own changes.",
+      "Merge the default branch into this one, or rebase it, to see only its own changes. " +
+      "If it is up to date, the last update came from another branch.",
   ];
 }
 
