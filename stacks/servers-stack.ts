@@ -40,7 +40,7 @@ export function readServersStack(stackName: string, { opts }: Scope, exportSecre
 
   function readSecret<Name extends SecretName>(name: Name): ServerOutputs[Name] {
     const select = (secrets: StoredSecrets | undefined): unknown => secrets?.[name] ?? exported[name];
-    return pulumi.secret(stored.apply(select)) as ServerOutputs[Name];
+    return pulumi.secret(stored.apply(select));
   }
 
   const secrets = {

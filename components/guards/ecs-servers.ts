@@ -34,8 +34,9 @@ export function createEcsPreflight(
     await ownership.load(state);
     if (!servers.subscription) await renewals.load(state, update.transport.names);
 
-    for (const warning of describeRemovedInputs(state, { keyName: servers.keyName, roleName }))
+    for (const warning of describeRemovedInputs(state, { keyName: servers.keyName, roleName })) {
       update.log.warn(warning);
+    }
 
     placement.load(state);
     const group = { oldInputs: listStored(state, "SecurityGroup", "sg")[0]?.inputs };

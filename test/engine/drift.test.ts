@@ -1,6 +1,6 @@
 // Changes each property of an instance or a disk as in the console, deploys something unrelated, and runs `up` again.
 
-import { deepEqual, doesNotMatch, equal, match } from "assert/strict";
+import { deepEqual, doesNotMatch, equal, match, ok } from "assert/strict";
 import { readResources, writeResource } from "../support/engine/alicloud/resources";
 import { Properties } from "../support/engine/alicloud/schemas";
 import { Project, requirePulumi } from "../support/engine/project";
@@ -97,7 +97,8 @@ describe("a change in the console", function () {
 
   /** Every test changes the second server. */
   function readServer(): { instance: FakeInstance; diskId: string; disk: Properties } {
-    const instance = Object.values(readRegion(project.regionFile).instances)[1] as FakeInstance;
+    const instance = Object.values(readRegion(project.regionFile).instances)[1];
+    ok(instance);
     const [diskId = ""] = instance.disks;
     return { instance, diskId, disk: readResources(project.regionFile)[diskId]?.properties ?? {} };
   }

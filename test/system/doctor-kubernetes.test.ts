@@ -402,7 +402,7 @@ describe("whether the cluster would admit and schedule the pods of dev", functio
     const [statefulSet] = structuredClone(listManifests(stack, "StatefulSet")) as [Manifest];
     const spec = statefulSet.spec as V1StatefulSetSpec;
     delete spec.volumeClaimTemplates;
-    spec.template.spec?.volumes?.push({ name: "data", emptyDir: {} });
+    (spec.template.spec?.volumes as object[]).push({ name: "data", emptyDir: {} });
     await withObjects([statefulSet], work);
   }
 

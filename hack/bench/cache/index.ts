@@ -140,9 +140,13 @@ async function compare(testbed: Testbed, load: Load, isSaturated: boolean): Prom
 
 /** The agent still works on requests whose clients have left. */
 async function waitUntilIdle(cluster: TestCluster): Promise<void> {
-  for (let before = -1; readCpuSeconds(cluster.pid("agent-1")) - before > 0.05; await sleep(500)) {
-    before = readCpuSeconds(cluster.pid("agent-1"));
-  }
+  const readCpu = (): number => readCpuSeconds(cluster.pid("agent-1"));
+
+  let before: number;
+  do {
+    before = readCpu();
+    await sleep(500);
+  } while (readCpu() - before > 0.05);
 }
 
 async function sendLoad({ cluster, controller }: Testbed, target: Target, load: Load): Promise<Outcome> {

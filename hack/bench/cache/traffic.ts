@@ -52,7 +52,10 @@ export class Pod {
         },
       );
       const timer = setTimeout(() => sent.destroy(new Error("timeout")), timeoutMs);
-      const finish = (response: Response): void => (clearTimeout(timer), resolve(response));
+      function finish(response: Response): void {
+        clearTimeout(timer);
+        resolve(response);
+      }
 
       sent.on("error", () => finish({ ok: false, index: "" })).end();
     });
@@ -61,10 +64,12 @@ export class Pod {
   /** Repeats a blocking query, as Spring Cloud Consul does, until `isOver`. */
   async watch(path: string, firstIndex: string, isOver: () => boolean): Promise<boolean[]> {
     const results: boolean[] = [];
-    for (let index = firstIndex; !isOver(); await sleep(1000)) {
+    let index = firstIndex;
+    while (!isOver()) {
       const response = await this.send(`${path}&wait=55s&index=${index}`, { timeoutMs: 120_000 });
       if (!isOver()) results.push(response.ok);
       if (response.ok) index = response.index;
+      await sleep(1000);
     }
     return results;
   }

@@ -215,8 +215,9 @@ function simulateCommand(region: Region, id: string, command: Command): CommandR
 
   const { script, args } = command[0] ?? { script: "", args: [] };
   const [first = "", second] = args;
-  if (script === "remote/consul/quorum.sh" && instance.isConsulStopped === true)
+  if (script === "remote/consul/quorum.sh" && instance.isConsulStopped === true) {
     return { problem: "Consul is stopped" };
+  }
   if (script === "remote/consul/quorum.sh") return { output: simulateQuorumProbe(region, instance, Number(first)) };
   if (script === "remote/instance/certificate.sh" && first === "dates") return { output: fakeCertificateDates() };
   if (script === "remote/instance/upload.sh") return { output: fakeUploadKey() };

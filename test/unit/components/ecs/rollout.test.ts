@@ -148,11 +148,13 @@ class FaultyCloud extends FakeCloud {
     const summary = summarizeCommand(command);
     if (summary.startsWith("host/shared/install.sh")) return this.installResult;
     if (summary.startsWith("remote/instance/grow.sh")) return this.growResult;
-    if (summary.startsWith("remote/diagnostics/unused-version.sh"))
+    if (summary.startsWith("remote/diagnostics/unused-version.sh")) {
       return { output: this.isVersionUnused ? "unused\n" : "" };
+    }
     if (summary.startsWith("remote/instance/upload.sh")) return super.respond(name, command);
-    if (summary.startsWith("remote/instance/apply.sh"))
+    if (summary.startsWith("remote/instance/apply.sh")) {
       return this.applyResults.shift() ?? super.respond(name, command);
+    }
     if (summary.startsWith("remote/consul/stale-credentials.sh")) return { output: this.staleCredentials };
     if (summary.startsWith("remote/consul/outdated-nodes.sh")) {
       // The script also lists servers, which the rollout must ignore.
