@@ -7,7 +7,7 @@ metadata:
   name: consul-read-only
 rules:
   - apiGroups: [""]
-    resources: [namespaces, nodes, pods, services]
+    resources: [namespaces, nodes, pods, resourcequotas, services]
     verbs: [get, list]
   - apiGroups: [""]
     resources: [configmaps, endpoints, persistentvolumeclaims, persistentvolumes, serviceaccounts]

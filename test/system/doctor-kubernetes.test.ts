@@ -155,14 +155,18 @@ describe("doctor's Kubernetes checks, on a real API server", function () {
     await expectProblems([]);
   });
 
-  it("can run all checks but that of the permissions with the manual's read-only role", async () => {
+  it("can run all checks but the permissions and the dry run with the manual's read-only role", async () => {
     const { rules } = parse(readProjectFile("docs/cluster-role-read-only.yaml")) as { rules: object[] };
     const kubeconfig = await createIdentity("pull-requests", rules);
-    const listOthers = (checks: readonly Check[]) => checks.filter(({ id }) => id !== "kubernetes-permissions");
+    const listOthers = (checks: readonly Check[]) =>
+      checks.filter(({ id }) => id !== "kubernetes-permissions" && id !== "pod-admission");
 
     for (const stack of [target, await runStack("dev", { agents: { priorityClassName: "missing" } })]) {
       const compare = async () => deepEqual(listOthers(await check(stack, kubeconfig)), listOthers(await check(stack)));
       await kube.waitFor("the role sees what an administrator does", compare);
+
+      const admission = (await check(stack, kubeconfig)).filter(({ id }) => id === "pod-admission");
+      ok(admission.every(({ status, advisory }) => status === "ok" || advisory));
     }
   });
 
