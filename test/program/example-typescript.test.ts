@@ -92,8 +92,8 @@ describe("the TypeScript example, in a separate repository with the outputs pack
     const files = readdirSync(root, { recursive: true, encoding: "utf8" }).filter((path) => /\.\w+$/.test(path));
     deepEqual(files.sort(), [
       "README.md",
-      "dist/components/kubernetes/app-access.d.ts",
-      "dist/components/kubernetes/app-access.js",
+      "dist/components/kubernetes/apps/app-access.d.ts",
+      "dist/components/kubernetes/apps/app-access.js",
       "dist/components/pulumi/failure.d.ts",
       "dist/components/pulumi/failure.js",
       "dist/components/pulumi/operation.d.ts",
