@@ -131,11 +131,25 @@ describe("a rollout of server pods", function () {
   describe("after `destroy`", () => {
     it("finds the data on the retained volumes, and revokes the old management token", async () => {
       const oldToken = await dev.exec(serverPods[0], "cat", `${podLayout.secretDir}/management-token`);
+      // Before 1.15, the pod's token file overrides the flag -token.
+      const listTokens = () =>
+        dev.exec(
+          serverPods[0],
+          "env",
+          "CONSUL_HTTP_TOKEN_FILE=",
+          "consul",
+          "acl",
+          "token",
+          "list",
+          `-token=${oldToken.trim()}`,
+        );
+      await listTokens();
+
       await dev.stacks.pulumi("destroy -s dev --yes --skip-preview");
       await dev.up();
 
       equal(await dev.consul("kv", "get", "rollout/key"), "kept\n");
-      await rejects(dev.exec(serverPods[0], "consul", "acl", "token", "list", `-token=${oldToken.trim()}`), /403/);
+      await rejects(listTokens(), /403/);
     });
   });
 
