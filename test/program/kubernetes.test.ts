@@ -30,8 +30,8 @@ describe("servers on Kubernetes", () => {
     };
 
     deepEqual(
-      { skipAwait: metadata.annotations["pulumi.com/skipAwait"], ...spec.updateStrategy },
-      { skipAwait: "true", type: "OnDelete" },
+      { waitFor: metadata.annotations["pulumi.com/waitFor"], ...spec.updateStrategy },
+      { waitFor: "jsonpath={.metadata.uid}", type: "OnDelete" },
     );
   });
 

@@ -89,7 +89,7 @@ function listPermissionsFor(object: PlannedObject, group: string, resource: stri
   const permissions = allow(ownerVerbs, group, resource);
 
   // The provider waits for these, and the program rolls out agents and servers itself.
-  const isAwaited = ["Deployment", "Job"].includes(kind);
+  const isAwaited = ["Deployment", "StatefulSet", "Job"].includes(kind);
   if (isAwaited || kind === "DaemonSet") permissions.push(...allow(["list", "watch"], "", "pods"));
   if (isAwaited) permissions.push(...allow(["list", "watch"], group, resource));
   if (kind === "Deployment") {
@@ -100,7 +100,7 @@ function listPermissionsFor(object: PlannedObject, group: string, resource: stri
     permissions.push(...allow(["delete"], "", "pods"), ...allow(["list"], "apps", "controllerrevisions"));
   }
   if (kind === "StatefulSet") {
-    permissions.push(...allow(["get", "list", "delete"], "", "pods"));
+    permissions.push(...allow(["get", "delete"], "", "pods"));
     permissions.push(...allow(["create"], "", "pods", { subresource: "exec" }));
   }
   return permissions;

@@ -15,7 +15,7 @@ import { Trust } from "../../trust";
 import type { Preflight } from "../../guards/update-guard";
 import { buildFieldRefEnvVar } from "../apps/app-environment";
 import { ClusterAccess } from "../cluster/cluster";
-import { Component, createComponent, createServiceAccount, skipAwait } from "../cluster/objects";
+import { Component, createComponent, createServiceAccount } from "../cluster/objects";
 import {
   buildNodeAffinity,
   buildPodMetadata,
@@ -79,7 +79,8 @@ export function createKubernetesServers(args: KubernetesServersArgs): Kubernetes
   const serviceAccountName = createServiceAccount(component, serverStatefulSetName);
 
   // The provider would wait for pods that only the rollout can replace, and that comes after it.
-  const annotations = { ...rollout.target, ...skipAwait };
+  // With skipAwait, it would not wait for a deletion either, and the next create would meet the old StatefulSet.
+  const annotations = { ...rollout.target, "pulumi.com/waitFor": "jsonpath={.metadata.uid}" };
 
   const statefulSet = new StatefulSet(
     name,

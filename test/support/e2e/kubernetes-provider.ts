@@ -5,7 +5,7 @@ import { Provider } from "../engine/provider-service";
 import { Kubectl } from "./kubectl";
 
 // Replaces Pulumi's Kubernetes provider if that is not installed. It applies the program's manifests to a real cluster
-// with server-side apply, and waits for workloads unless they have the skipAwait annotation.
+// with server-side apply, and waits for workloads unless they have the skipAwait or waitFor annotation.
 
 interface KubeObject {
   readonly apiVersion: string;
@@ -30,7 +30,8 @@ async function apply(kubectl: Kubectl, urn: string, news: unknown): Promise<Stat
   const args = ["apply", "--server-side", manager, `--force-conflicts=${forces}`, "--filename=-"];
 
   const live = await kubectl.json<KubeObject>(args, JSON.stringify(inputs));
-  if (inputs.metadata.annotations?.["pulumi.com/skipAwait"] !== "true") await waitUntilReady(kubectl, live);
+  const { "pulumi.com/skipAwait": skipAwait, "pulumi.com/waitFor": waitFor } = inputs.metadata.annotations ?? {};
+  if (skipAwait !== "true" && waitFor !== "jsonpath={.metadata.uid}") await waitUntilReady(kubectl, live);
   return { ...live, __inputs: inputs };
 }
 
