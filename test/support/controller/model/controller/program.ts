@@ -1,4 +1,4 @@
-import { readFileSync } from "fs";
+import { existsSync, readFileSync } from "fs";
 import { resolve } from "path";
 import { compileController } from "../../checkout";
 import { shop } from "../../pod-objects";
@@ -13,8 +13,13 @@ export interface Program {
 
 /** @param checkout another version of this repository */
 export function buildProgram(checkout = resolve(__dirname, "../../../../..")): Program {
+  // Up to 0.7.0, it was in lib/scripts/.
+  const sweepScript = ["lib/host/shared/sweep.sh", "lib/scripts/sweep.sh"]
+    .map((path) => resolve(checkout, path))
+    .find(existsSync);
+
   return {
     files: compileController(checkout, { agentPods, agentPort: 8500, namespaces: [shop] }),
-    sweepKnowsController: readFileSync(resolve(checkout, "lib/host/shared/sweep.sh"), "utf8").includes("pod:"),
+    sweepKnowsController: readFileSync(sweepScript ?? "", "utf8").includes("pod:"),
   };
 }
