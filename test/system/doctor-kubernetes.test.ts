@@ -242,14 +242,14 @@ describe("doctor's Kubernetes checks, on a real API server", function () {
     ]);
   });
 
-  it("requires what the rollout of server pods uses, and no watch of their StatefulSet", async () => {
+  it("requires what the rollout of server pods uses", async () => {
     const stack = await runStack("dev");
     const servers = { ...stack, resources: stack.resources.filter(({ name }) => name.startsWith("consul-server")) };
     const kubeconfig = await createIdentity("without-pods", [
       {
         apiGroups: ["apps", "policy", "networking.k8s.io"],
         resources: ["*"],
-        verbs: ["get", "create", "patch", "delete"],
+        verbs: ["get", "list", "watch", "create", "patch", "delete"],
       },
       {
         apiGroups: [""],
@@ -261,7 +261,7 @@ describe("doctor's Kubernetes checks, on a real API server", function () {
 
     await kube.waitFor("the permissions are named", async () => {
       const message = getMessages(await check(servers, kubeconfig), "kubernetes-permissions");
-      deepEqual(message.split(/: |; /).slice(1).sort(), ["pods (get, list, delete)", "secrets (get, patch)"]);
+      deepEqual(message.split(/: |; /).slice(1).sort(), ["pods (list, watch, get, delete)", "secrets (get, patch)"]);
     });
   });
 

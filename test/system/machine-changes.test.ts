@@ -305,8 +305,11 @@ describe("in-place updates of running servers", function () {
     cloud.metadataUpdate = "at restart";
 
     await up({ "consul:logLevel": "debug", "consul:raftMultiplier": "2" }, async (id) => {
-      if (id === "i-consul-1") await cloud.replaceSystemDisk(id, { dropUserData: true });
-      else await server1.run("systemctl is-active consul");
+      if (id === "i-consul-1") return cloud.replaceSystemDisk(id, { dropUserData: true });
+
+      await server1.run("systemctl is-active consul");
+      // The hook has stopped it for the provider.
+      return cloud.power(id, "start");
     });
 
     match(warnings.join("\n"), /^consul-1 \(i-consul-1\) booted without running its user data: [^\n]*$/);
