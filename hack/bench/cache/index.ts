@@ -46,7 +46,6 @@ const loads: readonly Load[] = [
   { ...usual, instances: 30 },
   { ...usual, lookupsPerSecond: 10, instances: 300 },
   { ...usual, lookupsPerSecond: 10, watches: 5000 },
-  { ...usual, lookupsPerSecond: 10, watches: 10_000 },
 ];
 
 const seconds = 15;
