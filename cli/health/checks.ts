@@ -12,7 +12,7 @@ import type { QueryResults } from "./cluster/query";
 import type { RemovedNodes } from "./cluster/removed-nodes";
 import { findReplicaProblems, ReplicaListing, ReplicaStatus } from "./cluster/replica";
 import { findUnsyncedServiceProblems, listRotationToDos } from "./cluster/rotations";
-import { evaluateRunningConfig } from "./cluster/running-config";
+import type { evaluateRunningConfig } from "./cluster/running-config";
 import { listMissingPackages, listPendingReboots, ServersReport } from "./cluster/servers";
 import { findSnapshotProblems, SnapshotStatus } from "./cluster/snapshots";
 
@@ -28,7 +28,7 @@ export interface Observations extends QueryResults {
   readonly registrations: readonly string[];
 }
 
-/** The observations, and what evaluate.ts has derived from them for the report's tables. */
+/** The observations, and what evaluate.ts has derived from them. */
 export interface Evidence {
   /** The stack that manages the servers. */
   readonly stack: Stack;
@@ -37,6 +37,7 @@ export interface Evidence {
   readonly now: Date;
   readonly observed: Observations;
   readonly report: ServersReport;
+  readonly runningConfig: ReturnType<typeof evaluateRunningConfig>;
   readonly leader: string | undefined;
   readonly keys: readonly Expiration[];
   readonly snapshots: SnapshotStatus | undefined;
@@ -81,7 +82,7 @@ export const problemChecks: readonly ProblemCheck[] = [
   },
   // Servers that run without a security setting (cluster/running-config.ts)
   {
-    diagnose: ({ stack, observed }) => evaluateRunningConfig(stack, observed.servers).problems,
+    diagnose: ({ runningConfig }) => runningConfig.problems,
   },
   // The expiry of the CA and the gossip key (cluster/keys.ts)
   {
@@ -150,7 +151,7 @@ export const toDoChecks: readonly Finder[] = [
   // What the comparison of the servers has left out (cluster/consistency.ts)
   ({ observed }) => observed.consistency?.omissions ?? [],
   // Security settings that a server does not report (cluster/running-config.ts)
-  ({ stack, observed }) => evaluateRunningConfig(stack, observed.servers).omissions,
+  ({ runningConfig }) => runningConfig.omissions,
   // The node-local cache (add-ons/cache.ts)
   ({ observed }) => observed.cache.toDo,
   // The controller (add-ons/controller.ts)

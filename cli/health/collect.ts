@@ -10,7 +10,7 @@ import { queryRegistrations } from "./applications/query-registrations";
 import { queryRemovedNodes } from "./cluster/removed-nodes";
 import { describeRecoveryPoint, queryReplica } from "./cluster/replica";
 import { queryServerRollout } from "./cluster/server-pods";
-import { evaluateServers } from "./cluster/servers";
+import { evaluateQuorum } from "./cluster/servers";
 
 /**
  * The only way to a deployment's status, for `status` and `debug`. Read-only.
@@ -44,7 +44,7 @@ async function observe(deployment: Deployment, servers: Deployment, now: () => D
 
   const failedAgents = "failed" in responses.agents ? responses.agents.failed : [];
   // Reading the catalog needs a leader.
-  const hasQuorum = evaluateServers(servers, responses.servers, now()).quorum === "held";
+  const hasQuorum = evaluateQuorum(servers, responses.servers) === "held";
 
   return {
     ...responses,

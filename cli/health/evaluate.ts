@@ -6,6 +6,7 @@ import type { PeerStatus } from "./cluster/peers";
 import type { AgentSummary } from "./cluster/query";
 import type { QuorumState } from "./cluster/quorum";
 import { buildReplicaStatus, ReplicaStatus } from "./cluster/replica";
+import { evaluateRunningConfig } from "./cluster/running-config";
 import { evaluateServers, ServerStatus } from "./cluster/servers";
 import { buildSnapshotStatus, SnapshotStatus } from "./cluster/snapshots";
 
@@ -63,6 +64,7 @@ export function evaluateHealth(
   const report = evaluateServers(stack, observed.servers, now);
   const { servers, quorum, voters } = report;
   const leader = servers.find(({ role }) => role === "leader")?.name;
+  const runningConfig = evaluateRunningConfig(stack, observed.servers);
   const keys = listKeys(stack.outputs, now);
   const snapshots = backups && buildSnapshotStatus(backups, observed.servers, now);
   const replica = observed.replica && buildReplicaStatus(observed.replica, now);
@@ -71,7 +73,20 @@ export function evaluateHealth(
   // During a migration, instances can still be deregistered without a token, so none is orphaned.
   const agents = migration && !("problem" in observed.agents) ? { ...observed.agents, abandoned: [] } : observed.agents;
 
-  const evidence = { stack, namedStack, now, observed, report, leader, keys, snapshots, replica, peers, agents };
+  const evidence = {
+    stack,
+    namedStack,
+    now,
+    observed,
+    report,
+    runningConfig,
+    leader,
+    keys,
+    snapshots,
+    replica,
+    peers,
+    agents,
+  };
   const problems = problemChecks.flatMap((check) => findProblems(check, evidence));
   const toDo = toDoChecks.flatMap((find) => find(evidence));
 

@@ -46,6 +46,10 @@ export interface ServersReport {
   readonly problems: readonly Finding[];
 }
 
+export function evaluateQuorum({ settings }: Stack, servers: readonly QueriedServer[]): QuorumState {
+  return getQuorumState(servers, getLatestSamples(servers).at(-1), settings);
+}
+
 export function evaluateServers(stack: Stack, found: readonly QueriedServer[], now: Date): ServersReport {
   const { settings } = stack;
   const queried = found.map((server) => preferRestartToReboot(server, stack));
@@ -55,7 +59,7 @@ export function evaluateServers(stack: Stack, found: readonly QueriedServer[], n
     ...(settings.servers?.platform === "ecs" && { needsReboot: getRebootState(server) }),
   }));
 
-  const quorum = getQuorumState(queried, samples.at(-1), settings);
+  const quorum = evaluateQuorum(stack, queried);
 
   return {
     servers,
