@@ -1,6 +1,6 @@
 import { formatNames } from "../../lib/consul/migration/legacy-nodes";
 import type { KubernetesApi } from "../../lib/kubernetes/api";
-import { ObjectCache } from "../../lib/kubernetes/object-cache";
+import { listPods } from "../../lib/kubernetes/pod-api";
 import { hasPodEnded, isPodOutOfService, Pod } from "../../lib/kubernetes/pod";
 import { createLog, isUpdating } from "../lifecycle";
 import type { ClusterAccess } from "../kubernetes/cluster/cluster";
@@ -22,7 +22,7 @@ export function listAffectedPods(cluster: ClusterAccess, removal: Removal): Prom
   return queryPods(cluster, `${change}, and cannot check whether pods there need it`, overrideHint, async (api) => {
     const pods: Pod[] = [];
     for (const namespace of namespaces) {
-      pods.push(...(await new ObjectCache<Pod>(api, `/api/v1/namespaces/${namespace}/pods`, labelSelector).poll()));
+      pods.push(...(await listPods(api, namespace, labelSelector)));
     }
     return pods.filter((pod) => !hasPodEnded(pod) && pod.metadata.deletionTimestamp === undefined);
   });

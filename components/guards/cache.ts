@@ -4,8 +4,8 @@
 import * as pulumi from "@pulumi/pulumi";
 import { formatLabelSelector } from "../../lib/kubernetes/api";
 import { buildLabels } from "../../lib/kubernetes/labels";
-import { ObjectCache } from "../../lib/kubernetes/object-cache";
-import { isPodOutOfService, Pod } from "../../lib/kubernetes/pod";
+import { listPods } from "../../lib/kubernetes/pod-api";
+import { isPodOutOfService } from "../../lib/kubernetes/pod";
 import { formatDocsPath } from "../../lib/util/hints";
 import { cachePort } from "../../lib/node-cache/config";
 import { listStored } from "../../lib/update/guards/state";
@@ -56,6 +56,6 @@ async function isCacheBroken(cluster: ClusterAccess): Promise<boolean> {
   const { namespace } = await cluster.getKubectlOptions();
 
   const selector = formatLabelSelector(buildLabels("cache"));
-  const pods = await new ObjectCache<Pod>(api, `/api/v1/namespaces/${namespace}/pods`, selector).poll();
+  const pods = await listPods(api, namespace, selector);
   return pods.length > 0 && pods.every(isPodOutOfService);
 }

@@ -6,9 +6,8 @@ import type { PodObject } from "../controller/runtime/pod-object";
 import { getStatelessWorkload } from "../controller/runtime/workload";
 import { formatLabelSelector, KubernetesApi } from "../kubernetes/api";
 import { buildLabels } from "../kubernetes/labels";
-import { ObjectCache } from "../kubernetes/object-cache";
 import { isPodReady, Pod } from "../kubernetes/pod";
-import { queryAgentPod } from "../kubernetes/pod-api";
+import { listPods, queryAgentPod } from "../kubernetes/pod-api";
 import { getWorkloadKey } from "../kubernetes/workload";
 import { groupBy, mapConcurrently } from "../util/collections";
 import { createStickyFailover, selectLastError, toError } from "../util/failover";
@@ -62,7 +61,7 @@ async function readInstances(
   if (nodes.length === 0) return new Map();
 
   const selector = formatLabelSelector(buildLabels("agent"));
-  const agents = await new ObjectCache<Pod>(api, `/api/v1/namespaces/${consulNamespace}/pods`, selector).poll();
+  const agents = await listPods(api, consulNamespace, selector);
   const failOver = createStickyFailover<Pod, string>(({ metadata }) => metadata.name, maxAgentsToQuery);
 
   const responses = await mapConcurrently(nodes, concurrentRequests, async (node) => {

@@ -3,6 +3,7 @@
 import { mapConcurrently } from "../util/collections";
 import { ports } from "../consul/config/node-config";
 import { ApiResponse, hasStatus, KubernetesApi } from "./api";
+import { ObjectCache } from "./object-cache";
 import type { ObjectMeta, Pod } from "./pod";
 
 type PodReference = Pick<ObjectMeta, "namespace" | "name">;
@@ -37,4 +38,8 @@ export async function requestVolumeUpdates(api: KubernetesApi, pods: readonly Po
   const remaining = pods.filter(({ metadata }) => metadata.annotations?.[annotation] !== revision);
 
   await mapConcurrently(remaining, 8, (pod) => api("PATCH", getPodPath(pod.metadata), patch)).catch(() => undefined);
+}
+
+export function listPods(api: KubernetesApi, namespace: string, labelSelector?: string): Promise<Pod[]> {
+  return new ObjectCache<Pod>(api, `/api/v1/namespaces/${namespace}/pods`, labelSelector).poll();
 }

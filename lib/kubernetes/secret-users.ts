@@ -4,7 +4,7 @@
 import { deriveAccessorId } from "../consul/acl/objects";
 import { Pending, poll } from "../util/poll";
 import { hasStatus, KubernetesApi } from "./api";
-import { ObjectCache } from "./object-cache";
+import { listPods } from "./pod-api";
 import { Container, findCondition, hasPodEnded, ObjectMeta, Pod, PodSpec } from "./pod";
 import { describeBlockers, planRestarts, Restart, startRestart } from "./restart";
 import { formatWorkload, getWorkload } from "./workload";
@@ -148,7 +148,7 @@ function wasRestartedFor({ metadata }: Pod, version: string): boolean {
 }
 
 async function listPodsUsingSecret(api: KubernetesApi, { namespace, name }: SecretReference): Promise<Pod[]> {
-  const pods = await new ObjectCache<Pod>(api, `/api/v1/namespaces/${namespace}/pods`).poll();
+  const pods = await listPods(api, namespace);
   return pods.filter((pod) => !hasPodEnded(pod) && listReaders(pod.spec, name).length > 0);
 }
 
