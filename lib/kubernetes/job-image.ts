@@ -14,14 +14,15 @@ export function isImagePullError(reason: string): boolean {
 /**
  * Ends the Jobs whose pods cannot pull their image, by shortening their deadline. Kubernetes would retry until the
  * original deadline.
- * @param failingSince when each pod was first seen failing, by UID. Pass the same map in every call.
+ * @param failingSince when each pod was first seen failing, by UID. Pass the same map in every call. Without it,
+ * one failed pull is enough.
  * @returns a message for each Job that was ended
  */
 export async function failJobsWithoutImage(
   api: KubernetesApi,
   namespace: string,
   labels: Readonly<Record<string, string>>,
-  failingSince: Map<string, number>,
+  failingSince?: Map<string, number>,
 ): Promise<string[]> {
   const query = new URLSearchParams({ labelSelector: formatLabelSelector(labels) }).toString();
   const { body, time } = await api("GET", `/api/v1/namespaces/${namespace}/pods?${query}`);
@@ -32,9 +33,11 @@ export async function failJobsWithoutImage(
     const container = status.containerStatuses?.find(({ state }) => isImagePullError(state?.waiting?.reason ?? ""));
     if (job === undefined || container === undefined || metadata.deletionTimestamp) continue;
 
-    const since = failingSince.get(metadata.uid) ?? time;
-    failingSince.set(metadata.uid, since);
-    if (time - since < imagePullSeconds * 1000) continue;
+    if (failingSince !== undefined) {
+      const since = failingSince.get(metadata.uid) ?? time;
+      failingSince.set(metadata.uid, since);
+      if (time - since < imagePullSeconds * 1000) continue;
+    }
 
     await api("PATCH", `/apis/batch/v1/namespaces/${namespace}/jobs/${job}`, { spec: { activeDeadlineSeconds: 1 } });
     messages.push(

@@ -16,12 +16,18 @@ const pollSeconds = 10;
  * exits, so such a Job would hold an update until its deadline, long after the agents' canary has failed.
  */
 export function createImagePullHooks({ name, labels }: Component, cluster: ClusterAccess): pulumi.ResourceHookBinding {
-  const failingSince = new Map<string, number>();
+  const failingPods = new Map<string, number>();
   let isCreating = false;
-  // Pulumi calls no hook after a Job that has failed.
-  getRun().onEnd(() => (isCreating = false));
 
-  async function check(): Promise<void> {
+  // Pulumi calls no hook after a Job that has failed. If something else has failed, the update waits only for this Job.
+  getRun().onEnd(async () => {
+    if (!isCreating) return;
+
+    isCreating = false;
+    await check();
+  });
+
+  async function check(failingSince?: Map<string, number>): Promise<void> {
     const options = await cluster.getKubectlOptions();
     const api = await connectToApi(options);
     await runStep({ log: createLog() }, steps.failJobsWithoutImages, api, options.namespace, labels, failingSince);
@@ -32,7 +38,9 @@ export function createImagePullHooks({ name, labels }: Component, cluster: Clust
       if (!isCreating) return;
 
       // The Job's own deadline still applies, so a missing permission only delays the failure.
-      await check().catch((error: unknown) => void pulumi.log.debug(`cannot check the Job's pods: ${String(error)}`));
+      await check(failingPods).catch(
+        (error: unknown) => void pulumi.log.debug(`cannot check the Job's pods: ${String(error)}`),
+      );
       scheduleCheck(pollSeconds);
     };
     setTimeout(() => void run(), seconds * 1000).unref();

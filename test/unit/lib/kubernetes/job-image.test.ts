@@ -10,21 +10,29 @@ function buildPod(job: string, reason: string): object {
 }
 
 describe("failJobsWithoutImage", () => {
-  it("ends a Job a minute after its first failed pull, and leaves a slow pull alone", async () => {
-    const body = JSON.stringify({ items: [buildPod("bad", "ErrImagePull"), buildPod("slow", "ContainerCreating")] });
-    const failingSince = new Map<string, number>();
-    const patched: string[] = [];
+  const body = JSON.stringify({ items: [buildPod("bad", "ErrImagePull"), buildPod("slow", "ContainerCreating")] });
+  let patched: string[];
+  beforeEach(() => (patched = []));
 
-    const checkAt = (seconds: number): Promise<string[]> => {
-      const api: KubernetesApi = (method, path) => {
-        if (method === "PATCH") patched.push(path);
-        return Promise.resolve({ body, time: seconds * 1000 });
-      };
-      return failJobsWithoutImage(api, "consul", { app: "tokens" }, failingSince);
+  function checkAt(seconds: number, failingSince?: Map<string, number>): Promise<string[]> {
+    const api: KubernetesApi = (method, path) => {
+      if (method === "PATCH") patched.push(path);
+      return Promise.resolve({ body, time: seconds * 1000 });
     };
+    return failJobsWithoutImage(api, "consul", { app: "tokens" }, failingSince);
+  }
 
-    deepEqual([await checkAt(500), await checkAt(559)], [[], []]);
-    match((await checkAt(560)).join(), /^the Job bad cannot pull consul:typo \(not found\)/);
+  it("ends a Job a minute after its first failed pull, and leaves a slow pull alone", async () => {
+    const failingSince = new Map<string, number>();
+
+    deepEqual([await checkAt(500, failingSince), await checkAt(559, failingSince)], [[], []]);
+    match((await checkAt(560, failingSince)).join(), /^the Job bad cannot pull consul:typo \(not found\)/);
+    deepEqual(patched, ["/apis/batch/v1/namespaces/consul/jobs/bad"]);
+  });
+
+  it("ends it at once in the last check of an update", async () => {
+    await checkAt(500);
+
     deepEqual(patched, ["/apis/batch/v1/namespaces/consul/jobs/bad"]);
   });
 });
