@@ -1,10 +1,11 @@
 // Requests to the API server that concern single pods.
 
 import { mapConcurrently } from "../util/collections";
+import { Pending, poll } from "../util/poll";
 import { ports } from "../consul/config/node-config";
 import { ApiResponse, hasStatus, KubernetesApi } from "./api";
 import { ObjectCache } from "./object-cache";
-import type { ObjectMeta, Pod } from "./pod";
+import type { Container, ObjectMeta, Pod } from "./pod";
 
 type PodReference = Pick<ObjectMeta, "namespace" | "name">;
 
@@ -19,6 +20,32 @@ export async function deletePod(api: KubernetesApi, pod: PodReference & Pick<Obj
   } catch (error) {
     if (!hasStatus(error, 404, 409)) throw error;
   }
+}
+
+/**
+ * Runs a command beside a container of a pod, with the same image and privileges.
+ * @returns when the kubelet has started it
+ */
+export async function startEphemeralContainer(
+  api: KubernetesApi,
+  { metadata, spec: { ephemeralContainers = [] } }: Pod,
+  { image, securityContext }: Container,
+  { prefix, command, timeoutMs }: { prefix: string; command: readonly string[]; timeoutMs: number },
+): Promise<void> {
+  // An ephemeral container can be neither removed nor restarted.
+  const name = `${prefix}-${ephemeralContainers.length}`;
+  const container = { name, image, imagePullPolicy: "IfNotPresent", command, securityContext };
+  await api("PATCH", `${getPodPath(metadata)}/ephemeralcontainers`, {
+    metadata: { uid: metadata.uid },
+    spec: { ephemeralContainers: [...ephemeralContainers, container] },
+  });
+
+  const checkStarted = async (): Promise<Pending | undefined> => {
+    const { status } = JSON.parse((await api("GET", getPodPath(metadata))).body) as Pod;
+    const state = status.ephemeralContainerStatuses?.find((other) => other.name === name)?.state;
+    return state?.running ? undefined : new Pending(`the container ${name} has not started`);
+  };
+  await poll(checkStarted, { timeoutMs, intervalMs: 250 });
 }
 
 /** Sends a GET request through the API server's proxy. It needs the permission to get pods/proxy. */

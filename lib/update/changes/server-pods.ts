@@ -1,8 +1,8 @@
 import { hasStatus } from "../../kubernetes/api";
-import { deletePod, requestVolumeUpdates } from "../../kubernetes/pod-api";
+import { deletePod, requestVolumeUpdates, startEphemeralContainer } from "../../kubernetes/pod-api";
 import { reloadServer } from "../../pod/server-files";
 import { NonRetryableError, runOnHost } from "../../transport/transport";
-import { getSecretName, isReady, ServerPod } from "../server-pods/pod-state";
+import { findConsul, getSecretName, isReady, ServerPod } from "../server-pods/pod-state";
 import {
   getSecretPath,
   readCurrentSecret,
@@ -12,18 +12,43 @@ import {
 } from "../server-pods/stateful-set";
 import type { RemoteUpdate, ServersUpdate } from "../update";
 
+/** Gossip marks a stopped server as failed after about 6 s, or about 15 s among a thousand nodes. */
+const keepAddressSeconds = 20;
+
 /** The StatefulSet recreates it from its current template. */
-export async function replaceServerPod(
+export async function replaceServerPod(update: ServersUpdate, ref: StatefulSetRef, pod: ServerPod): Promise<void> {
+  const { name, object } = pod;
+  update.log.progress(`${name}: replacing its pod`);
+  if (isReady(pod)) await keepAddress(update, ref, pod);
+
+  try {
+    if (object !== undefined) await deletePod(ref.api, object.metadata);
+  } catch (cause) {
+    if (!hasStatus(cause, 403)) throw cause;
+    throw new NonRetryableError(`cannot replace ${name}: ${cause.message}. Let the deployer delete pods`, { cause });
+  }
+}
+
+/**
+ * Agents dial a stopped server until gossip marks it as failed. If its address is gone, that takes 10 s and fails the
+ * request. If the connection is refused, they try the next server at once. A deleted pod keeps its address while any
+ * container runs, and `sleep` ignores SIGTERM as PID 1.
+ */
+async function keepAddress(
   { log }: ServersUpdate,
   { api }: StatefulSetRef,
   { name, object }: ServerPod,
 ): Promise<void> {
-  log.progress(`${name}: replacing its pod`);
+  const consul = findConsul(object?.spec.containers);
+  if (object === undefined || consul === undefined) return;
+
+  const command = ["sleep", String(keepAddressSeconds)];
   try {
-    if (object !== undefined) await deletePod(api, object.metadata);
-  } catch (cause) {
-    if (!hasStatus(cause, 403)) throw cause;
-    throw new NonRetryableError(`cannot replace ${name}: ${cause.message}. Let the deployer delete pods`, { cause });
+    await startEphemeralContainer(api, object, consul, { prefix: "keep-address", command, timeoutMs: 5000 });
+  } catch (error) {
+    log.warn(
+      `${name}: requests may hang for 10 s when it stops, because its pod cannot keep its address: ${(error as Error).message}`,
+    );
   }
 }
 

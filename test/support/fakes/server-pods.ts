@@ -2,8 +2,8 @@
 
 import { createHealthySamples, isQuorumProbe, summarizeCommand } from "../../../cli/offline/fake-cloud";
 import { Command, podCertificateDates } from "../../../lib/consul/commands";
-import type { KubernetesApi } from "../../../lib/kubernetes/api";
-import type { Pod } from "../../../lib/kubernetes/pod";
+import { ApiError, KubernetesApi } from "../../../lib/kubernetes/api";
+import type { Container, Pod } from "../../../lib/kubernetes/pod";
 import { listServerPods } from "../../../lib/pod/pod";
 import type { CommandResult, Host, Transport } from "../../../lib/transport/transport";
 import type { StatefulSetRef } from "../../../lib/update/server-pods/stateful-set";
@@ -20,6 +20,7 @@ interface FakePod {
   revision: string;
   image: string;
   uid: number;
+  ephemeralContainers?: readonly Container[];
 }
 
 const longAgo = new Date(0).toISOString();
@@ -61,7 +62,10 @@ export class FakeServerPods {
   clockLag = 0;
   /** Seconds until the servers' certificates expire. */
   certificateTtl = 9_000_000;
+  allowsEphemeralContainers = true;
 
+  /** The pods that had an ephemeral container when they were deleted. */
+  readonly lingered: string[] = [];
   /** Every command except quorum probes and queries for certificate dates. */
   readonly commands: Command[] = [];
   /** Summaries of those commands, without patterns and digests, and of the writes to the API server. */
@@ -81,8 +85,8 @@ export class FakeServerPods {
   }
 
   get ref(): StatefulSetRef {
-    const api: KubernetesApi = (method, path) =>
-      Promise.resolve({ body: JSON.stringify(this.handle(method, path)), time: Date.now() });
+    const api: KubernetesApi = (method, path, body) =>
+      Promise.resolve().then(() => ({ body: JSON.stringify(this.handle(method, path, body)), time: Date.now() }));
     return { api, namespace: "consul" };
   }
 
@@ -99,11 +103,19 @@ export class FakeServerPods {
     return { id: name, name, status: ["ready", "unready", "bad sidecar"].includes(state) ? "Running" : "Pending" };
   }
 
-  private handle(method: string, path: string): object {
+  private handle(method: string, path: string, body?: object): object {
     const [, kind, name = ""] = /(statefulsets|secrets|pods)\/?([\w-]*)/.exec(path) ?? [];
+    const pod = this.pods.get(name);
+
+    if (pod !== undefined && path.endsWith("/ephemeralcontainers")) {
+      if (!this.allowsEphemeralContainers) throw new ApiError(403, 'cannot patch resource "pods/ephemeralcontainers"');
+      pod.ephemeralContainers = (body as Pod).spec.ephemeralContainers ?? [];
+    }
+    if (pod !== undefined && method === "GET") return buildPod(name, pod);
 
     if (method === "DELETE") {
-      const uid = (this.pods.get(name)?.uid ?? 0) + 1;
+      if (pod?.ephemeralContainers) this.lingered.push(name);
+      const uid = (pod?.uid ?? 0) + 1;
       this.pods.set(name, { state: this.recreate(name), ...this.template, uid });
       this.log.push(`delete ${name}`);
     }
@@ -157,9 +169,13 @@ function buildSpec({ revision, image }: Pick<FakePod, "revision" | "image">): Po
 
 function buildPod(name: string, pod: FakePod): Pod {
   const labels = { "controller-revision-hash": pod.revision };
+  const ephemeralContainerStatuses = (pod.ephemeralContainers ?? []).map(({ name }) => ({
+    name,
+    state: { running: {} },
+  }));
   return {
     metadata: { name, namespace: "consul", uid: `${pod.uid}`, resourceVersion: "", creationTimestamp: longAgo, labels },
     spec: { ...buildSpec(pod), nodeName: pod.state === "unschedulable" ? undefined : "node" },
-    status: statuses[pod.state],
+    status: { ...statuses[pod.state], ephemeralContainerStatuses },
   };
 }

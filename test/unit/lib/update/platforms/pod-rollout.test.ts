@@ -41,6 +41,26 @@ describe("rollOutServerPods", () => {
       deepEqual(pods.deleted, [2, 0, 1]);
     });
 
+    it("keeps the address of each pod that agents may still dial", async () => {
+      pods.set(2, { state: "crashing" });
+
+      await rollOut();
+
+      deepEqual(
+        { lingered: pods.lingered, warnings },
+        { lingered: ["consul-server-0", "consul-server-1"], warnings: [] },
+      );
+    });
+
+    it("only warns if it may not add an ephemeral container", async () => {
+      pods.allowsEphemeralContainers = false;
+
+      await rollOut();
+
+      deepEqual(pods.deleted, [2, 0, 1]);
+      match(warnings[0] ?? "", /^consul-server-2: requests may hang for 10 s .*pods\/ephemeralcontainers/);
+    });
+
     it("resumes with the pods that are left", async () => {
       pods.set(2, { revision: "b" });
 
