@@ -18,7 +18,7 @@ import {
 } from "../../../lib/update/platforms/pods";
 import { runStep } from "../../../lib/update/run";
 import { readServerPods, readStatefulSet, StatefulSetRef } from "../../../lib/update/server-pods/stateful-set";
-import { changesVersion, discountUnusedVersion } from "../../../lib/update/server-pods/unused-version";
+import { changesVersion, withRunningVersion } from "../../../lib/update/server-pods/running-version";
 import { checkLiveCluster, listCheckedValues, repairManagementToken } from "../../../lib/update/servers";
 import { steps } from "../../../lib/update/steps";
 import type { RemoteUpdate } from "../../../lib/update/update";
@@ -97,7 +97,7 @@ export class PodRollout {
     const readStored = async ({ oldInputs, oldOutputs }: pulumi.ResourceHookArgs): Promise<Deployed> => {
       const stored = readTarget(oldInputs);
       const ref = changesVersion(stored, update.settings.version) ? await this.connect(oldOutputs) : undefined;
-      return ref ? discountUnusedVersion(ref, stored, update.settings.version) : stored;
+      return ref ? withRunningVersion(ref, stored, update.settings.version) : stored;
     };
 
     return createHook(name, {
@@ -159,7 +159,7 @@ export class PodRollout {
   private async readDeployed(ref: StatefulSetRef): Promise<Deployed | undefined> {
     try {
       const { metadata } = await readStatefulSet(ref);
-      return await discountUnusedVersion(ref, metadata.annotations ?? {}, this.update.settings.version);
+      return await withRunningVersion(ref, metadata.annotations ?? {}, this.update.settings.version);
     } catch (error) {
       if (hasStatus(error, 404)) return undefined;
       throw createRunError(`cannot read the servers' StatefulSet: ${(error as Error).message}`);

@@ -19,7 +19,7 @@ export function changesVersion(
  * And until all have it, a later one is an upgrade from theirs.
  * @returns the target, with the version that the pods have run
  */
-export async function discountUnusedVersion(
+export async function withRunningVersion(
   ref: StatefulSetRef,
   deployed: Partial<RolloutTarget>,
   desiredVersion: string,

@@ -1,8 +1,8 @@
 import { equal } from "assert/strict";
-import { discountUnusedVersion } from "../../../../../lib/update/server-pods/unused-version";
+import { withRunningVersion } from "../../../../../lib/update/server-pods/running-version";
 import { FakeServerPods } from "../../../../support/fakes/server-pods";
 
-describe("discountUnusedVersion, for server pods", () => {
+describe("withRunningVersion", () => {
   const upgraded = { revision: "b", image: "hashicorp/consul:1.22.9" };
   let pods: FakeServerPods;
 
@@ -12,7 +12,7 @@ describe("discountUnusedVersion, for server pods", () => {
   });
 
   async function readVersion(): Promise<string | undefined> {
-    return (await discountUnusedVersion(pods.ref, { "consul-version": "1.22.9" }, "1.22.1"))["consul-version"];
+    return (await withRunningVersion(pods.ref, { "consul-version": "1.22.9" }, "1.22.1"))["consul-version"];
   }
 
   it("returns the version of the other pods if the first one cannot start", async () => {
@@ -40,7 +40,7 @@ describe("discountUnusedVersion, for server pods", () => {
   it("upgrades from the version of the pods that a blocked rollout has not replaced", async () => {
     pods.template = { revision: "b", image: "hashicorp/consul:1.22.9" };
 
-    const deployed = await discountUnusedVersion(pods.ref, { "consul-version": "1.22.9" }, "2.1.1");
+    const deployed = await withRunningVersion(pods.ref, { "consul-version": "1.22.9" }, "2.1.1");
 
     equal(deployed["consul-version"], "1.22.3");
   });
