@@ -46,6 +46,8 @@ const loads: readonly Load[] = [
   { ...usual, instances: 30 },
   { ...usual, lookupsPerSecond: 10, instances: 300 },
   { ...usual, lookupsPerSecond: 10, watches: 5000 },
+  // Beyond the cache's limit.
+  { ...usual, lookupsPerSecond: 10, watches: 10_000 },
 ];
 
 const seconds = 15;
