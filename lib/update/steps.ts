@@ -18,7 +18,7 @@ import {
 import { hasOrphanedManagementTokens, revokeOrphanedManagementTokens } from "./changes/orphaned-tokens";
 import { prepareToStop, setMinQuorum } from "./changes/raft";
 import { hasOtherUserData, repairInstance, restoreUserData, startStoppedInstance } from "./changes/repair";
-import { reloadServerPods, renewPodCertificates, replaceServerPod } from "./changes/server-pods";
+import { recordUnusedServers, reloadServerPods, renewPodCertificates, replaceServerPod } from "./changes/server-pods";
 import { needsUpgradeSnapshot, takeUpgradeSnapshot } from "./changes/upgrade-snapshot";
 import { defineStep } from "./run";
 
@@ -117,6 +117,12 @@ export const steps = {
     lock: "required",
     check: hasExpiringCertificates,
     apply: renewPodCertificates,
+  }),
+  recordUnusedServers: defineStep({
+    title: "Annotate the StatefulSet",
+    when: "No server pod has ever started",
+    lock: "none",
+    apply: recordUnusedServers,
   }),
   replaceServerPod: defineStep({
     title: "Replace a server pod",

@@ -1,6 +1,7 @@
 // Updates of server pods that fail, and their repair. The tests run in order.
 
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
+import { setTimeout as sleep } from "timers/promises";
 import { podLayout } from "../../lib/pod/pod";
 import { DevStack, serverPods, useDevStack } from "../support/e2e/dev-stack";
 import { imageRegistry } from "../support/e2e/images";
@@ -54,6 +55,12 @@ describe("a rollout of server pods", function () {
 
       match(await failUp({ ...withoutAgents, ...setServers({}), ...wrongImage }), image);
       await expectStatus(2, /the first deployment of dev has not finished/, image);
+    });
+
+    it("fails again if it is repeated a minute later", async () => {
+      await sleep(60_000);
+
+      match(await failUp(), /cannot pull wrong.invalid/);
     });
 
     it("starts every server once the image is corrected", async () => {

@@ -3,8 +3,10 @@ import { deletePod, requestVolumeUpdates, startEphemeralContainer } from "../../
 import { reloadServer } from "../../pod/server-files";
 import { NonRetryableError, runOnHost } from "../../transport/transport";
 import { findConsul, getSecretName, isReady, ServerPod } from "../server-pods/pod-state";
+import { unusedUntilAnnotation } from "../server-pods/running-version";
 import {
   getSecretPath,
+  getStatefulSetPath,
   readCurrentSecret,
   readServerPods,
   SecretData,
@@ -27,6 +29,15 @@ export async function replaceServerPod(update: ServersUpdate, ref: StatefulSetRe
     if (!hasStatus(cause, 403)) throw cause;
     throw new NonRetryableError(`cannot replace ${name}: ${cause.message}. Let the deployer delete pods`, { cause });
   }
+}
+
+/** Keeps the evidence that no version has written data, which goes with the pods that are replaced. */
+export async function recordUnusedServers(_: ServersUpdate, ref: StatefulSetRef): Promise<void> {
+  const path = getStatefulSetPath(ref);
+  const { time } = await ref.api("GET", path);
+  await ref.api("PATCH", path, {
+    metadata: { annotations: { [unusedUntilAnnotation]: new Date(time).toISOString() } },
+  });
 }
 
 /**

@@ -9,6 +9,7 @@ import { createUpdateGate } from "../gate";
 import { skipsAllServers } from "../hosts";
 import { runStep } from "../run";
 import { hasNoContainer, hasReadyMajority, isReady, ServerPod } from "../server-pods/pod-state";
+import { haveNeverRun } from "../server-pods/running-version";
 import { readServerPods, StatefulSetRef } from "../server-pods/stateful-set";
 import { repairManagementToken } from "../servers";
 import { steps } from "../steps";
@@ -20,6 +21,9 @@ const notReady = "not all server pods are ready";
 export async function rollOutServerPods(update: RemoteUpdate, ref: StatefulSetRef): Promise<void> {
   const pods = await readServerPods(ref);
   const isUnfinished = pods.some(({ isOutdated }) => isOutdated);
+
+  const mayReplace = pods.some(({ isOutdated, cannotStart }) => isOutdated || cannotStart);
+  if (mayReplace && (await haveNeverRun(ref, pods))) await runStep(update, steps.recordUnusedServers, ref);
 
   // The fix may be outside the template, such as a login. The kubelet would try again only after up to five minutes.
   const stuck = pods.filter(({ isOutdated, cannotStart }) => cannotStart && !isOutdated);

@@ -4,7 +4,10 @@ import { listContainerStatuses } from "../../kubernetes/pod";
 import { findConsul, hasNoContainer, ServerPod } from "./pod-state";
 import { readServerPods, readStatefulSet, StatefulSetRef } from "./stateful-set";
 
-/** The controller creates the first pods at once. */
+/** On the StatefulSet: a time until which no server had run. Without it, that is the StatefulSet's creation. */
+export const unusedUntilAnnotation = "consul-unused-until";
+
+/** The controller creates missing pods at once. */
 const maxCreationDelayMs = 60_000;
 
 export function changesVersion(
@@ -26,21 +29,29 @@ export async function withRunningVersion(
 ): Promise<Partial<RolloutTarget>> {
   if (!changesVersion(deployed, desiredVersion)) return deployed;
 
-  const [{ metadata }, pods] = await Promise.all([readStatefulSet(ref), readServerPods(ref)]);
-  const isUnused = pods.every((pod) => hasNeverRun(pod, Date.parse(metadata.creationTimestamp)));
+  const pods = await readServerPods(ref);
+  const isUnused = await haveNeverRun(ref, pods);
   const isDowngrade = isNewer(deployed["consul-version"] ?? "", desiredVersion);
   const downgradedFrom = isUnused ? desiredVersion : findPreviousVersion(pods);
   const version = isDowngrade ? downgradedFrom : findOutdatedVersion(pods);
   return version === undefined ? deployed : { ...deployed, "consul-version": version };
 }
 
-/** Only the first pod of a server can tell. */
-function hasNeverRun(pod: ServerPod, statefulSetCreatedAt: number): boolean {
+/** Whether no server of the StatefulSet has ever started. */
+export async function haveNeverRun(ref: StatefulSetRef, pods: readonly ServerPod[]): Promise<boolean> {
+  const { annotations, creationTimestamp } = (await readStatefulSet(ref)).metadata;
+  const unusedUntil = Date.parse(annotations?.[unusedUntilAnnotation] ?? creationTimestamp);
+
+  return pods.every((pod) => hasNeverRun(pod, unusedUntil));
+}
+
+/** A later pod cannot tell whether its predecessor has run. */
+function hasNeverRun(pod: ServerPod, unusedUntil: number): boolean {
   const { object } = pod;
   if (object === undefined || !hasNoContainer(pod)) return false;
 
   const hasExited = listContainerStatuses(object).some(({ state, restartCount }) => state?.terminated ?? restartCount);
-  return !hasExited && Date.parse(object.metadata.creationTimestamp) - statefulSetCreatedAt < maxCreationDelayMs;
+  return !hasExited && Date.parse(object.metadata.creationTimestamp) - unusedUntil < maxCreationDelayMs;
 }
 
 /** The version of the other pods, if the rollout has failed at its first one. */

@@ -21,8 +21,12 @@ interface StatefulSet {
 /** The base64-encoded values of a Secret. */
 export type SecretData = Readonly<Record<string, string>>;
 
-export async function readStatefulSet({ api, namespace }: StatefulSetRef): Promise<StatefulSet> {
-  const { body } = await api("GET", `/apis/apps/v1/namespaces/${namespace}/statefulsets/${serverStatefulSetName}`);
+export function getStatefulSetPath({ namespace }: StatefulSetRef): string {
+  return `/apis/apps/v1/namespaces/${namespace}/statefulsets/${serverStatefulSetName}`;
+}
+
+export async function readStatefulSet(ref: StatefulSetRef): Promise<StatefulSet> {
+  const { body } = await ref.api("GET", getStatefulSetPath(ref));
   return JSON.parse(body) as StatefulSet;
 }
 

@@ -20,6 +20,8 @@ interface FakePod {
   revision: string;
   image: string;
   uid: number;
+  /** Defaults to the StatefulSet's creation. */
+  createdAt?: string;
   ephemeralContainers?: readonly Container[];
 }
 
@@ -71,6 +73,8 @@ export class FakeServerPods {
   /** Summaries of those commands, without patterns and digests, and of the writes to the API server. */
   readonly log: string[] = [];
 
+  private readonly annotations: Record<string, string> = {};
+
   constructor(readonly count = 3) {
     this.pods = new Map(listPodNames(count).map((name) => [name, { state: "ready", ...this.template, uid: 0 }]));
   }
@@ -116,15 +120,17 @@ export class FakeServerPods {
     if (method === "DELETE") {
       if (pod?.ephemeralContainers) this.lingered.push(name);
       const uid = (pod?.uid ?? 0) + 1;
-      this.pods.set(name, { state: this.recreate(name), ...this.template, uid });
+      this.pods.set(name, { state: this.recreate(name), ...this.template, uid, createdAt: new Date().toISOString() });
       this.log.push(`delete ${name}`);
     }
     if (method === "PATCH" && kind === "secrets") this.log.push(`patch ${name}`);
+    if (method === "PATCH" && kind === "statefulsets")
+      Object.assign(this.annotations, (body as Pod).metadata.annotations);
 
     if (kind === "secrets") return { data: { revision: btoa("current\n") } };
     if (kind === "pods") return { items: [...this.pods].map(([podName, pod]) => buildPod(podName, pod)) };
     return {
-      metadata: { generation: 1, creationTimestamp: longAgo },
+      metadata: { generation: 1, creationTimestamp: longAgo, annotations: this.annotations },
       spec: { replicas: this.count, template: { spec: buildSpec(this.template) } },
       status: { observedGeneration: 1, updateRevision: this.template.revision },
     };
@@ -168,13 +174,14 @@ function buildSpec({ revision, image }: Pick<FakePod, "revision" | "image">): Po
 }
 
 function buildPod(name: string, pod: FakePod): Pod {
+  const creationTimestamp = pod.createdAt ?? longAgo;
   const labels = { "controller-revision-hash": pod.revision };
   const ephemeralContainerStatuses = (pod.ephemeralContainers ?? []).map(({ name }) => ({
     name,
     state: { running: {} },
   }));
   return {
-    metadata: { name, namespace: "consul", uid: `${pod.uid}`, resourceVersion: "", creationTimestamp: longAgo, labels },
+    metadata: { name, namespace: "consul", uid: `${pod.uid}`, resourceVersion: "", creationTimestamp, labels },
     spec: { ...buildSpec(pod), nodeName: pod.state === "unschedulable" ? undefined : "node" },
     status: { ...statuses[pod.state], ephemeralContainerStatuses },
   };

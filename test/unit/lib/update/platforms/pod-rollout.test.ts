@@ -3,6 +3,7 @@
 import { deepEqual, match, rejects } from "assert/strict";
 import { rollOutServerPods } from "../../../../../lib/update/platforms/pod-rollout";
 import { createPodUpdate } from "../../../../../lib/update/platforms/pods";
+import { withRunningVersion } from "../../../../../lib/update/server-pods/running-version";
 import { FakeServerPods, listPodNames } from "../../../../support/fakes/server-pods";
 
 describe("rollOutServerPods", () => {
@@ -175,6 +176,26 @@ describe("rollOutServerPods", () => {
 
       deepEqual(pods.log, []);
       match(warnings.join(), /^consul-server-2 cannot start/);
+    });
+
+    it("remembers that no server has run, so that a lower version is no downgrade after a retry", async () => {
+      for (const ordinal of [0, 1, 2]) pods.set(ordinal, { state: "no image" });
+      pods.recreate = () => "no image";
+      await rejects(rollOut());
+
+      deepEqual(await withRunningVersion(pods.ref, { "consul-version": "1.22.3" }, "1.22.1"), {
+        "consul-version": "1.22.1",
+      });
+    });
+
+    it("does not conclude that from pods that have replaced others", async () => {
+      for (const ordinal of [0, 1, 2]) pods.set(ordinal, { state: "no image", createdAt: new Date().toISOString() });
+      pods.recreate = () => "no image";
+      await rejects(rollOut());
+
+      deepEqual(await withRunningVersion(pods.ref, { "consul-version": "1.22.3" }, "1.22.1"), {
+        "consul-version": "1.22.3",
+      });
     });
 
     it("retries pods that cannot start once, and names their image", async () => {
