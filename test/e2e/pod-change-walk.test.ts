@@ -14,8 +14,8 @@ import { useTempDir } from "../support/runner/temp-dir";
 
 const release = "c228c951";
 
-/** An agent dials an address that is gone for this long. A loss of quorum would take longer still. */
-const dialTimeoutSeconds = 10;
+/** The writer's own pause, and the 10 s for which an agent dials an address that is gone. A lost quorum takes longer. */
+const hungWriteSeconds = 11;
 
 const newVersion = testedVersion.replace(/\d+$/, (patch) => String(Number(patch) + 1));
 
@@ -63,7 +63,7 @@ describe("every kind of change, on server pods", function () {
       });
 
       console.log(`      longest time between two writes: ${pause.toFixed(1)} s`);
-      ok(pause < dialTimeoutSeconds);
+      ok(pause < hungWriteSeconds);
     });
   }
 
