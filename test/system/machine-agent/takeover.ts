@@ -1,6 +1,11 @@
 import { deepEqual, doesNotMatch, equal, match, notEqual } from "assert/strict";
+import { symlinkSync } from "fs";
+import { join } from "path";
+import { programDir } from "../../../cli/project/paths";
 import { AgentInstanceConfig, renderAgentUserData } from "../../../lib/instance/agent-user-data";
+import { checkOutOrSkip } from "../../support/engine/project";
 import { itInFullRun } from "../../support/runner/scope";
+import { useTempDir } from "../../support/runner/temp-dir";
 import { Machine } from "../../support/system/machine";
 import { withManagementToken } from "../../support/system/prod-servers";
 import {
@@ -79,6 +84,19 @@ async function installPackagedAgent(vm: Machine, { agent, token }: AgentTestbed)
   await vm.waitUntil(`curl -sSf -X PUT -H 'X-Consul-Token: ${token}' -d '${orders}' ${api}/agent/service/register`);
 }
 
+/** Includes members that have left. */
+async function listMemberNames({ server }: AgentTestbed, vm: Machine): Promise<string[]> {
+  const members = await server.run(`${withManagementToken} consul members | grep ' ${vm.address}:'`);
+  return members.match(/^\S+/gm) ?? [];
+}
+
+/** Looks up a node's service once a second, for five minutes. */
+async function expectNoMissedLookup({ server }: AgentTestbed, node: string): Promise<void> {
+  const lookUp = `curl -sSf ${api}/health/service/mysql?passing | grep -q ${node} || echo missed`;
+
+  equal(await server.run(`for _ in $(seq 300); do ${lookUp}; sleep 1; done`, { timeout: 400 }), "");
+}
+
 export function describeTakeover(getTestbed: () => AgentTestbed): void {
   describe("with an agent from the package", () => {
     let vm: Machine;
@@ -125,12 +143,6 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
       deepEqual(await listServices(vm), services);
       await vm.waitUntil("systemctl is-active orders");
       await vm.waitUntil("journalctl -b -t consul-agent | tail -n 1 | grep 'rolled back an interrupted update'");
-    }
-
-    /** Includes members that have left. */
-    async function listMemberNames(): Promise<string[]> {
-      const members = await getTestbed().server.run(`${withManagementToken} consul members | grep ' ${vm.address}:'`);
-      return members.match(/^\S+/gm) ?? [];
     }
 
     async function getRunningLogLevel(): Promise<string> {
@@ -204,7 +216,7 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
       doesNotMatch(output, new RegExp(token));
       equal(await vm.run("cat /var/lib/consul-agent/previous-agent/files/etc/consul.d/consul.hcl"), config);
       await vm.run("cmp /opt/consul/node-id /opt/consul/data/node-id");
-      deepEqual(await listMemberNames(), [name]);
+      deepEqual(await listMemberNames(getTestbed(), vm), [name]);
       await vm.waitUntil("systemctl is-active orders");
 
       await vm.run(`curl -sSf -X PUT -H 'X-Consul-Token: ${token}' ${api}/agent/check/pass/service:orders`);
@@ -215,9 +227,8 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
 
     itInFullRun("is found by every lookup for five minutes after that", async function () {
       this.timeout("7m");
-      const lookUp = `curl -sSf ${api}/health/service/mysql?passing | grep -q ${name} || echo missed`;
 
-      equal(await getTestbed().server.run(`for _ in $(seq 300); do ${lookUp}; sleep 1; done`, { timeout: 400 }), "");
+      await expectNoMissedLookup(getTestbed(), name);
     });
 
     it("rolls back an update that makes the agent exit", assertRolledBack);
@@ -267,7 +278,7 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
       await reboot(vm);
 
       deepEqual(await listServices(vm), services);
-      deepEqual(await listMemberNames(), [name]);
+      deepEqual(await listMemberNames(getTestbed(), vm), [name]);
     });
 
     it("goes back to it with the manual's command", async () => {
@@ -304,6 +315,35 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
 
       await vm.waitUntil(checkLeader);
       notEqual(await vm.run("cat /opt/consul/data/node-id"), imageId);
+    });
+  });
+
+  describe("with an agent whose name 0.7.0 has changed to lowercase", () => {
+    const directory = useTempDir();
+    const oldName = "iZbp1db2qx7k2m9f0c3e5aZ";
+    const newName = oldName.toLowerCase();
+
+    itInFullRun("keeps that name, and is found by every lookup after the changelog's command", async function () {
+      this.timeout("12m");
+      const checkout = checkOutOrSkip(this, "c228c951", directory);
+      symlinkSync(join(programDir, "node_modules"), join(checkout, "node_modules"));
+      const source = join(checkout, "lib/instance/agent-user-data");
+      const release = require(source) as { renderAgentUserData: typeof renderAgentUserData };
+
+      const testbed = getTestbed();
+      const vm = await testbed.network.createMachine({ name: oldName, address: "10.16.8.10" });
+      await vm.boot();
+      await installPackagedAgent(vm, testbed);
+      await vm.run("sh -s", { input: release.renderAgentUserData(testbed.agent), timeout: 240 });
+      deepEqual(new Set(await listMemberNames(testbed, vm)), new Set([oldName, newName]));
+
+      await applyUserData(vm, testbed.agent);
+      await testbed.server.run(`${withManagementToken} consul force-leave -prune ${oldName}`);
+
+      await testbed.server.waitUntil(`curl -sSf ${api}/health/service/mysql?passing | grep ${newName}`, 180);
+      await expectNoMissedLookup(testbed, newName);
+      deepEqual(await listMemberNames(testbed, vm), [newName]);
+      await vm.powerOff();
     });
   });
 }
