@@ -82,7 +82,9 @@ describe("a rollout of server pods", function () {
 
       console.log(`      failed after ${Math.round((Date.now() - startedAt) / 1000)} s`);
       match(output, consulError);
-      await eventually("Consul is between two crashes", () => expectStatus(1, consulError, /an update is unfinished/));
+      await eventually("Consul is between two crashes", () =>
+        expectStatus(1, consulError, /an update is unfinished.*correct or revert its change/),
+      );
     });
 
     it("repairs that pod after a revert, and restarts no other", () => expectRevertToRepairOnePod(setServers({})));

@@ -14,11 +14,14 @@ export async function queryServerRollout(deployment: Deployment): Promise<AddOnH
   if (deployment.settings.servers?.platform !== "kubernetes") return { problems: [], toDo: [] };
 
   try {
-    const outdated = (await readPods(deployment.kubernetes)).filter(({ isOutdated }) => isOutdated);
+    const pods = await readPods(deployment.kubernetes);
+    const outdated = pods.filter(({ isOutdated }) => isOutdated);
     if (outdated.length === 0) return { problems: [], toDo: [] };
 
     const names = outdated.map(({ name }) => name).join(", ");
-    const problem = `an update is unfinished, and has not replaced ${names}: ${formatDeployHint(deployment)}`;
+    const hasFailed = pods.some(({ isOutdated, state }) => !isOutdated && state === "failing");
+    const fix = `${hasFailed ? "correct or revert its change, and " : ""}${formatDeployHint(deployment)}`;
+    const problem = `an update is unfinished, and has not replaced ${names}: ${fix}`;
     return { problems: [problem], toDo: [] };
   } catch (error) {
     return { problems: [], toDo: [`cannot check whether the server pods are up to date: ${(error as Error).message}`] };

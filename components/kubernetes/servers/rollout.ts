@@ -87,7 +87,10 @@ export class PodRollout {
 
     const names = pods.filter(({ isOutdated }) => isOutdated).map(({ name }) => name);
     if (names.length === 0) return;
-    this.update.log.warn(`an earlier rollout is unfinished, so this update replaces the pods ${names.join(", ")}`);
+    this.update.log.warn(
+      `an earlier rollout is unfinished, so this update replaces the pods ${names.join(", ")}. ` +
+        "If it reverts that change, it replaces the others instead",
+    );
   }
 
   /** Creates the StatefulSet's `beforeUpdate` hook. */

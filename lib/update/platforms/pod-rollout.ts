@@ -75,7 +75,7 @@ function listOutdated(pods: readonly ServerPod[]): ServerPod[] {
   return pods.filter(({ isOutdated, state }) => isOutdated && state !== "terminating").reverse();
 }
 
-/** One that is not ready or is in gate.skip comes first. The leader comes last, so that there is only one election. */
+/** One that is not ready or is in gate.skip comes first. The leader comes last, so that only one leader stops. */
 async function selectNextPod(update: RemoteUpdate, pods: readonly ServerPod[]): Promise<ServerPod | undefined> {
   const outdated = listOutdated(pods);
   const urgent = outdated.find((pod) => !isReady(pod)) ?? outdated.find(({ name }) => update.gate.isSkipped(name));

@@ -124,8 +124,9 @@ export class FakeServerPods {
       this.log.push(`delete ${name}`);
     }
     if (method === "PATCH" && kind === "secrets") this.log.push(`patch ${name}`);
-    if (method === "PATCH" && kind === "statefulsets")
+    if (method === "PATCH" && kind === "statefulsets") {
       Object.assign(this.annotations, (body as Pod).metadata.annotations);
+    }
 
     if (kind === "secrets") return { data: { revision: btoa("current\n") } };
     if (kind === "pods") return { items: [...this.pods].map(([podName, pod]) => buildPod(podName, pod)) };
