@@ -30,12 +30,12 @@ interface Testbed {
 }
 
 interface Outcome {
-  readonly lookups: Tally;
-  readonly watches: Tally;
-  readonly heartbeats: Tally;
-  readonly "controller probes": Tally;
+  /** By the kind of request. */
+  readonly tallies: Readonly<Record<string, Tally>>;
   /** Whether three in a row have failed, after which the kubelet restarts a container. */
   readonly failsLiveness: boolean;
+  /** The longest time without an acknowledged heartbeat. A check becomes critical if that exceeds its TTL. */
+  readonly heartbeatGapSeconds: number;
 }
 
 const usual: Load = { lookupsPerSecond: 100, instances: 3, watches: 0 };
@@ -88,8 +88,9 @@ export async function benchmarkCache(binary: string, progress: (line: string) =>
   }
 
   const header = ["node", "lookups a second", "instances", "watches"];
-  const results = ["failed at the agent", "failed through the cache", "cache's CPU ÷ agent's", "cache's peak MiB"];
-  return formatMarkdownTable([...header, ...results], rows);
+  const results = ["failed at the agent", "failed through the cache", "longest without a heartbeat, agent / cache"];
+  const table = formatMarkdownTable([...header, ...results, "cache's CPU ÷ agent's", "cache's peak MiB"], rows);
+  return `${table}\n\nEach load lasts ${seconds} s, with two heartbeats a second. A lookup or a heartbeat fails after 3 s.`;
 }
 
 function getMillicores({ resources }: { resources: { requests: { cpu: string } } }): number {
@@ -132,7 +133,8 @@ async function compare(testbed: Testbed, load: Load, isSaturated: boolean): Prom
     const usage = [(readCpuSeconds(cache.workerPid) / agentCpu).toFixed(2), cache.readPeakMemory().toFixed(0)];
 
     const figures = [load.lookupsPerSecond, load.instances, load.watches].map(String);
-    return [isSaturated ? "saturated" : "idle", ...figures, describe(direct), describe(cached), ...usage];
+    const gaps = [direct, cached].map(({ heartbeatGapSeconds }) => `${heartbeatGapSeconds.toFixed(1)} s`).join(" / ");
+    return [isSaturated ? "saturated" : "idle", ...figures, describe(direct), describe(cached), gaps, ...usage];
   } finally {
     await cache.stop();
     await waitUntilIdle(cluster);
@@ -168,24 +170,35 @@ async function sendLoad({ cluster, controller }: Testbed, target: Target, load: 
     getPod(count).watch(watchPath, index, () => isOver),
   );
 
+  const acknowledgedAt = [performance.now()];
+  const sendTimedHeartbeat: typeof sendHeartbeat = async () => {
+    const response = await sendHeartbeat();
+    if (response.ok) acknowledgedAt.push(performance.now());
+    return response;
+  };
+
   const lookupPath = `/v1/health/service/orders-${load.instances}?passing`;
   const probePath = target.port === cachePort ? cacheMetricsPath : "/v1/agent/members?segment=";
   const [lookups, heartbeats, probes, , controllerProbes] = await Promise.all([
     sendAtRate(load.lookupsPerSecond, seconds, (count) => getPod(count).send(lookupPath)),
-    sendAtRate(2, seconds, sendHeartbeat),
+    sendAtRate(2, seconds, sendTimedHeartbeat),
     sendAtRate(1 / probePeriodSeconds, seconds, () => kubelet.send(probePath)),
     sleep(seconds * 500).then(changeKey),
     sendAtRate(0.1, seconds, async () => ({ ok: await isControllerLive(controller), index: "" })),
   ]);
 
+  const gapsMs = acknowledgedAt.map((time, count) => (acknowledgedAt[count + 1] ?? performance.now()) - time);
   isOver = true;
   for (const pod of [...pods, bystander, kubelet]) pod.close();
   return {
-    lookups: tally(lookups),
-    watches: tally((await Promise.all(watches)).flat()),
-    heartbeats: tally(heartbeats),
-    "controller probes": tally(controllerProbes),
+    tallies: {
+      lookups: tally(lookups),
+      watches: tally((await Promise.all(watches)).flat()),
+      heartbeats: tally(heartbeats),
+      "controller probes": tally(controllerProbes),
+    },
     failsLiveness: target.port === cachePort && probes.join().includes("false,false,false"),
+    heartbeatGapSeconds: Math.max(...gapsMs) / 1000,
   };
 }
 
@@ -194,7 +207,7 @@ function isControllerLive(controller: ControllerProcess): Promise<boolean> {
   return withTimeout(response, 5000, false);
 }
 
-function describe({ failsLiveness, ...tallies }: Outcome): string {
+function describe({ tallies, failsLiveness }: Outcome): string {
   const failures = Object.entries(tallies)
     .filter(([, { failed }]) => failed > 0)
     .map(([name, { failed, sent }]) => `${failed} of ${sent} ${name}`);
