@@ -14,7 +14,7 @@ import {
 } from "../server-pods/stateful-set";
 import type { RemoteUpdate, ServersUpdate } from "../update";
 
-/** Gossip marks a stopped server as failed after about 6 s, or about 15 s among a thousand nodes. */
+/** Gossip marks a stopped server as failed after about 5 s among six nodes, and takes longer among more. */
 const keepAddressSeconds = 20;
 
 /** The StatefulSet recreates it from its current template. */
