@@ -19,7 +19,7 @@ import { createProtectionPreflight } from "./protection";
 import { createTokenPreflight } from "./token";
 import type { Preflight } from "./update-guard";
 
-/** @param servers that of their platform: ecs-servers.ts, or kubernetes/servers/rollout.ts */
+/** @param servers the preflight of the servers' platform, from ecs-servers.ts or kubernetes/servers/rollout.ts */
 export function listPreflights(
   settings: Settings,
   cluster: ClusterAccess | undefined,
@@ -40,12 +40,13 @@ export function listPreflights(
     cluster && createControllerPreflight(cluster),
     // A namespace that the update writes to is missing.
     cluster && createNamespacePreflight(cluster),
-    // Running pods would lose their token.
+    // A rotation would revoke a token that running pods use.
     createTokenPreflight(settings, cluster),
     // A create has failed halfway, and only a refresh can resume it.
     createIncompleteCreatePreflight(settings),
-    // A change that servers cannot take: another zone or type, a downgrade, a skipped rotation, another log store, or a
-    // step of a migration that comes too early.
+    // A change that servers cannot take: another zone (ecs-placement.ts) or type (ecs/rollout.ts), a downgrade or a
+    // skipped rotation (lib/consul/versions/upgrade.ts), another log store or a premature step of a migration
+    // (log-store.ts and migration.ts in lib/update/guards/).
     servers,
     // A protected resource would be deleted. Last, because the others have more specific advice.
     createProtectionPreflight(settings),
