@@ -19,6 +19,8 @@ const expectedOutcomes: Readonly<Record<string, CellResult["outcome"] | "done or
   "applications/partitioned": "done",
   "restore/wiped": "done",
   "image/missing": "stopped",
+  // A server that has never joined knows no token, so only a signal makes it load its corrected certificate.
+  "more/clock": "stopped",
 };
 
 describe("the fault matrix", function () {

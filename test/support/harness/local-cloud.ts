@@ -190,6 +190,7 @@ export class LocalCloud extends SimulatedCloud {
       .replaceAll("/run/consul-output.", join(this.outputDir(server), "consul-output."))
       .replaceAll("/run/consul.lock", join(this.cluster.dir, `${server}.lock`))
       .replaceAll("=/etc/consul.d", `=${join(this.cluster.dir, getLocalLayout(server).secretDir)}`)
+      .replaceAll("systemctl is-active --quiet consul.service", String(this.cluster.pid(server) !== undefined))
       .replaceAll("systemctl reload consul.service", `kill -HUP ${this.cluster.pid(server) ?? 0}`)
       .replaceAll("systemctl show", "false systemctl show");
   }
