@@ -671,7 +671,7 @@ describe("a finding of status about an application", function () {
       await apply({ stack: { apps: [{ name: "orders", namespace: "shop" }] } });
       await cluster.api("agent-2").put("agent/service/register", { Name: "legacy", Address: "192.0.2.1" });
 
-      await testbed.runCommand(await testbed.expectFinding(/belongs to no pod\. If it is gone, run `pulumi /));
+      await testbed.runCommand(await testbed.expectFinding(/belongs to no pod\. If it is gone, run `npx \S+ secret /));
       await testbed.expectNoFinding();
     });
 
