@@ -47,6 +47,12 @@ function holdBack(chunk: string | Uint8Array, ...rest: unknown[]): boolean {
   return true;
 }
 
+/** A slow file's log shows its progress, so only the warnings of mocked programs and of Node are held back. */
+function holdBackWarning(...args: Parameters<typeof writeToStderr>): boolean {
+  const isWarning = /^(warning: \[runtime\]|\(node:\d+\) )/.test(String(args[0]));
+  return isWarning ? holdBack(...args) : writeToStderr(...args);
+}
+
 export const mochaHooks: Mocha.RootHookObject = {
   afterEach(this: Mocha.Context) {
     const state = this.currentTest?.state;
@@ -57,8 +63,9 @@ export const mochaHooks: Mocha.RootHookObject = {
   },
 };
 
+process.stderr.write = isParallelWorker ? holdBack : (holdBackWarning as typeof writeToStderr);
+
 if (isParallelWorker) {
-  process.stderr.write = holdBack;
   Object.assign(console, { log: prefixWithTestFile(console.log), error: prefixWithTestFile(console.error) });
 
   // Keeps the logs of this worker's tests apart from those of other workers.
