@@ -483,7 +483,10 @@ describe("servers booted from the program's user data", function () {
 
   it("resizes the file system after the disk grows, without restarting Consul", async function () {
     const pid = await server1.run("systemctl show -P MainPID consul.service");
-    assert.match(await server1.run("systemctl list-timers --no-legend consul-grow.timer"), /:\d3:00 /);
+    assert.match(
+      await server1.waitUntil("systemctl list-timers --no-legend consul-grow.timer | grep -v '^-'"),
+      /:\d3:00 /,
+    );
     await server1.run("systemctl start consul-grow.service");
     assert.equal(await server1.run("journalctl --boot --unit=consul-grow.service --output=cat"), "");
 

@@ -23,7 +23,11 @@ export function defineScheduleTests(servers: BootedServers): void {
   it("enables the timer on every server", async () => {
     for (const machine of servers.machines) {
       equal((await machine.run("systemctl is-active consul-snapshot.timer")).trim(), "active");
-      match(await machine.run("systemctl list-timers --no-legend consul-snapshot.timer"), / \d\d:17:00 /);
+      // A timer has no next time while its service runs.
+      match(
+        await machine.waitUntil("systemctl list-timers --no-legend consul-snapshot.timer | grep -v '^-'"),
+        / \d\d:17:00 /,
+      );
       equal(await machine.run("systemctl --failed --plain --no-legend"), "");
     }
   });
