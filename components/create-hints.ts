@@ -55,11 +55,13 @@ function formatAttachmentHint(inputs: Inputs, error: string): string | undefined
   const { diskId, instanceId } = inputs as Readonly<Record<string, string>>;
   return [
     `Cannot attach data disk ${diskId}. Check where it is attached: \`aliyun ecs DescribeDisks --DiskIds '["${diskId}"]'\`.`,
-    `If that is ${instanceId}, an interrupted \`pulumi up\` did not record it. Do not delete the disk. Instead:`,
+    `If that is ${instanceId}, Pulumi has no record of the attachment. Do not delete the disk. Instead:`,
     `  1. If the cluster is in use, check that \`${formatCommand("status")}\` reports all other servers as healthy voters.`,
     `  2. Run \`aliyun ecs StopInstance --InstanceId ${instanceId} --StoppedMode KeepCharging\`, and wait until it is Stopped.`,
     `  3. Run \`aliyun ecs DetachDisk --InstanceId ${instanceId} --DiskId ${diskId} --DeleteWithInstance false\`.`,
-    "  4. Run `pulumi up` again. It attaches the disk, and prints the command that starts the instance.",
+    "  4. Run `pulumi up` again. It attaches the disk, and then fails, perhaps at another server's disk.",
+    `  5. Before you act on that error, run \`aliyun ecs StartInstance --InstanceId ${instanceId}\`. Two stopped servers can lose quorum.`,
+    "  6. Run `pulumi up` again.",
     `See ${formatDocsPath("runbooks/up-interrupted.md#reattach-a-data-disk")}`,
   ].join("\n");
 }

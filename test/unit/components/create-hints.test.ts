@@ -106,6 +106,13 @@ describe("formatCreateHint", () => {
       });
     }
 
+    it("starts the instance again before the reader acts on the error for the next disk", () => {
+      match(
+        formatCreateHint(type, "thing", inputs, "IncorrectDiskStatus.") ?? "",
+        /DetachDisk[^]*pulumi up[^]*Before you act on that error, run `aliyun ecs StartInstance --InstanceId i-1`/,
+      );
+    });
+
     it("returns nothing if the disk is not in use", () => {
       for (const code of ["IncorrectDiskStatus.Initializing", "IncorrectInstanceStatus"]) {
         equal(formatCreateHint(type, "thing", inputs, code), undefined);
