@@ -14,7 +14,7 @@ module.exports = {
     "lib/controller/runtime/main.ts",
     "lib/kubernetes/load-client.js",
     "plugin/index.js",
-    "policy/{index,precious,comment}.ts",
+    "policy/index.ts",
     "hack/{run.js,main.ts,verify-snapshots.ts,matrix/run-cell.ts}",
     "hack/site/.vitepress/config.mjs",
     "test/**/*.test.ts",

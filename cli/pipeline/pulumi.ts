@@ -1,7 +1,7 @@
 import { join, relative } from "path";
 import { getNameOfStack } from "../../lib/util/stack-reference";
 import type { Change } from "../../policy/change";
-import { parseChanges } from "../../policy/check-preview";
+import { parseChanges } from "../../policy/parse-changes";
 import { extractContentsDiff } from "../../policy/contents";
 import { listErrors, listPolicyViolations, listWarnings } from "../../policy/diagnostics";
 import { Effect, listEffects } from "../../policy/effects";

@@ -1,5 +1,5 @@
 import { findApproval, Label } from "../../../policy/approval";
-import { detectCommentApi, upsertComment } from "../../../policy/comment";
+import { detectCommentApi, upsertComment } from "../../../policy/post-comment";
 import { readCommit } from "../../../policy/commit";
 import { redactMessages } from "../../../policy/diagnostics";
 import { formatFailureReport, formatReport } from "../../../policy/report";

@@ -1,6 +1,6 @@
 import { deepEqual } from "assert/strict";
 import { findApproval, Label } from "../../../policy/approval";
-import { parseChanges } from "../../../policy/check-preview";
+import { parseChanges } from "../../../policy/parse-changes";
 import { FakeForge, startFakeForge } from "../../support/fakes/forge";
 
 const password = "random:index/randomPassword:RandomPassword";

@@ -1,5 +1,5 @@
 import { deepEqual, match } from "assert/strict";
-import { parseChanges } from "../../../policy/check-preview";
+import { parseChanges } from "../../../policy/parse-changes";
 import { listEffects } from "../../../policy/effects";
 import { formatReport } from "../../../policy/report";
 

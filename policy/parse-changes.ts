@@ -1,22 +1,5 @@
-import { readFileSync, writeFileSync } from "fs";
-import { parseArgs } from "util";
 import { parseUrn } from "../lib/util/urn";
 import { Change, Operation, operationsBySeverity, StatefulKind } from "./change";
-import { readCommit } from "./commit";
-import { extractContentsDiff } from "./contents";
-import { listWarnings, redactMessages } from "./diagnostics";
-import { listEffects } from "./effects";
-import { formatReport } from "./report";
-
-const usage = `node --require sucrase/register/ts policy/check-preview.ts FILE --stack NAME [--allow] [--comment FILE]
-
-Summarizes the output of \`pulumi preview --json\` and fails if the update would replace or delete a stateful
-resource: a server, disk, key or backup. Resource property values are never printed, only the Consul contents diff.
-
-  --allow         report replacements and deletions, but do not fail
-  --comment FILE  also write the summary to FILE, for a pull request comment
-Exit code: 0 on success, 1 if a stateful resource would be replaced or deleted, 2 if FILE is not a preview.
-`;
 
 /** The fields of `pulumi preview --json` that are used here (PreviewDigest in pulumi/pulumi, pkg/display/json.go). */
 interface PreviewDigest {
@@ -125,57 +108,3 @@ function mergeStep(step: Step, previous: Change | undefined): Change {
 function changesImage({ diffReasons, oldState, newState }: Step): boolean {
   return (diffReasons ?? []).includes("imageId") || oldState?.inputs?.imageId !== newState?.inputs?.imageId;
 }
-
-/** @returns the exit code */
-export function main(args: string[], writeOutput: (text: string) => void, writeError: (text: string) => void): number {
-  try {
-    const { values, positionals } = parseArgs({
-      args,
-      options: {
-        stack: { type: "string" },
-        allow: { type: "boolean" },
-        comment: { type: "string" },
-        help: { type: "boolean", short: "h" },
-      },
-      allowPositionals: true,
-    });
-    if (values.help) {
-      writeOutput(usage);
-      return 0;
-    }
-
-    const [file] = positionals;
-    if (file === undefined || values.stack === undefined) throw new Error("FILE and --stack are required; see --help");
-
-    const digest: unknown = JSON.parse(readFileSync(file, "utf8"));
-    const changes = parseChanges(digest);
-    const report = formatReport({
-      stack: values.stack,
-      commit: readCommit(process.cwd(), process.env),
-      changes,
-      effects: listEffects(digest, changes),
-      contentsDiff: extractContentsDiff(digest),
-      warnings: redactMessages(listWarnings(digest), []),
-      // The pipelines that call this script pass --allow only for this label.
-      approval: { label: "allow-replacement", approved: values.allow ?? false },
-    });
-    writeOutput(report);
-    if (values.comment !== undefined) writeFileSync(values.comment, report);
-
-    const isDestructive = changes.some(({ destroys }) => destroys);
-    return isDestructive && !values.allow ? 1 : 0;
-  } catch (error) {
-    writeError(`check-preview: ${(error as Error).message}\n`);
-    return 2;
-  }
-}
-
-export function runAsScript(): void {
-  process.exitCode = main(
-    process.argv.slice(2),
-    (text) => process.stdout.write(text),
-    (text) => process.stderr.write(text),
-  );
-}
-
-if (require.main === module) runAsScript();

@@ -1,4 +1,3 @@
-import { readFileSync } from "fs";
 import { detectForge, Environment, fetchJson, requireVariable } from "./forge";
 
 /** The comment endpoints of one GitHub pull request or GitLab merge request. */
@@ -61,15 +60,4 @@ async function findComment(marker: string, { list, headers }: CommentApi): Promi
     if (match) return match.id;
     if (comments.length < pageSize) return undefined;
   }
-}
-
-if (require.main === module) {
-  const [file = ""] = process.argv.slice(2);
-  Promise.resolve()
-    .then(() => upsertComment(readFileSync(file, "utf8"), detectCommentApi(process.env)))
-    .then((result) => process.stdout.write(`comment ${result}\n`))
-    .catch((error: unknown) => {
-      process.stderr.write(`comment: ${(error as Error).message}\n`);
-      process.exitCode = 1;
-    });
 }
