@@ -1,8 +1,7 @@
 import * as pulumi from "@pulumi/pulumi";
-import { AppAccess, EnvVar, TokenReference, tokenVariables } from "../components/kubernetes/apps/app-access";
+import { AppAccess, EnvVar, tokenVariables } from "../components/kubernetes/apps/app-access";
 import { createRunError, failUpdateIfUnhandled } from "../components/pulumi/failure";
 
-export { tokenEnvironment } from "../components/kubernetes/apps/app-access";
 export type {
   AppAccess,
   ContainerHooks,
@@ -216,11 +215,6 @@ export function appAccess(consul: ConsulOutputs, name: string, token?: pulumi.In
       return addTokenToEnvironment(access, value);
     });
   });
-}
-
-/** The Secret that holds an application's ACL token. `appAccess` also has the container's environment. */
-export function appToken(consul: ConsulOutputs, name: string): pulumi.Output<TokenReference> {
-  return consul.apps.apply((apps): TokenReference => findApp(consul, apps, name));
 }
 
 function findApp(consul: ConsulOutputs, apps: Readonly<Record<string, AppAccess>>, name: string): AppAccess {

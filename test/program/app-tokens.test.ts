@@ -4,7 +4,7 @@ import { FixtureProviders, runFixture } from "../../cli/offline/fixtures";
 import { ProgramRun, runProgram } from "../../cli/offline/run-program";
 import { deriveAccessorId } from "../../lib/consul/acl/objects";
 import { getGrantOwner } from "../../lib/consul/acl/applications";
-import { appAccess, appToken, consulOutputs, tokenEnvironment } from "../../stacks/outputs";
+import { appAccess, consulOutputs } from "../../stacks/outputs";
 import { disableFeatures } from "../support/program/edit";
 
 type Tokens = Readonly<Record<string, string>>;
@@ -134,21 +134,6 @@ describe("applications outside Kubernetes", () => {
       /has no output "appTokens"\. If it sets consul:exportSecrets to false, pass .* --stack organization\/consul\/prod`/,
     );
     for (const empty of ["", "\n"]) await rejects(runConsumer(empty), /the token of application "billing" is empty/);
-  });
-
-  it("leave the token's Secret readable with appToken and tokenEnvironment", async () => {
-    const stackOutputs = { outputsVersion: 1, apps: { orders: { secretName: "orders-token", key: "token" } } };
-
-    const { outputs } = await runProgram("prod", {}, new FixtureProviders(stackOutputs), () => {
-      const consul = consulOutputs(new pulumi.StackReference("organization/consul/prod"));
-      return { environment: appToken(consul, "orders").apply(tokenEnvironment) };
-    });
-
-    const valueFrom = { secretKeyRef: { name: "orders-token", key: "token" } };
-    deepEqual(outputs.environment?.value, [
-      { name: "CONSUL_HTTP_TOKEN", valueFrom },
-      { name: "SPRING_CLOUD_CONSUL_TOKEN", valueFrom },
-    ]);
   });
 
   it("require a cluster to use a namespace, and either a cluster or ECS servers", async () => {

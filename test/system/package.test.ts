@@ -91,11 +91,11 @@ describe("the package", function () {
 
   it("can be imported by an ES module", async () => {
     const script = `import { ConsulCluster } from "consul-alicloud";
-import { appAccess, consulOutputs, tokenEnvironment } from "consul-alicloud/outputs";
-console.log([ConsulCluster, appAccess, consulOutputs, tokenEnvironment].map(({ name }) => name).join());`;
+import { appAccess, consulOutputs } from "consul-alicloud/outputs";
+console.log([ConsulCluster, appAccess, consulOutputs].map(({ name }) => name).join());`;
 
     const output = await run(project, "node", "--input-type=module", "--eval", script);
-    equal(output.trim(), "ConsulCluster,appAccess,consulOutputs,tokenEnvironment");
+    equal(output.trim(), "ConsulCluster,appAccess,consulOutputs");
   });
 
   it("resolves each path as it would without `exports`", () => {
