@@ -121,7 +121,6 @@ export function createAddOns(
   { outputs }: Servers,
   { appEndpoint }: Agents,
   access: AccessTokens | undefined,
-  deferredConfigMaps: pulumi.Output<string[]> | undefined,
 ): void {
   if (!cluster) return;
   const { agents } = settings;
@@ -132,7 +131,7 @@ export function createAddOns(
   createMonitoring(cluster, outputs, access?.tokens[metricsTokenName]);
 
   if (agents?.platform === "kubernetes") {
-    createAccessConfigMaps(cluster, appEndpoint, deferredConfigMaps);
+    createAccessConfigMaps(cluster, appEndpoint);
 
     const namespaces = listFollowedNamespaces(settings);
     const token = access?.secrets[controllerName] ?? "";

@@ -2,7 +2,6 @@ import * as pulumi from "@pulumi/pulumi";
 import { allowGossipFromServers } from "../components/ecs/security-group";
 import { listPreflights } from "../components/guards/list";
 import { connectToCluster, getJobImage } from "../components/kubernetes/cluster/cluster";
-import { listDeferredConfigMaps } from "../components/kubernetes/apps/deferred-config-maps";
 import { releaseLockAfter } from "../components/lifecycle";
 import { failUpdateOnRejection } from "../components/pulumi/rejections";
 import { Scope } from "../components/scope";
@@ -53,7 +52,7 @@ export function createConsulStack(
 
   const access = createTokens(stack, servers);
   const contentsSynced = contents && createContents(stack, contents, { servers, agents, access, retired });
-  createAddOns(stack, servers, agents, access, cluster && listDeferredConfigMaps(cluster, deployed));
+  createAddOns(stack, servers, agents, access);
   const leader = protectData(stack, servers, [retired, access?.tokens]);
   const peersSynced = createPeers(stack, servers, { leader, contentsSynced });
   const updated = pulumi.all([retired, leader, peersSynced]);

@@ -21,7 +21,7 @@ const gracePeriodMs = 15_000;
 export async function findUnusableNamespaces(
   cluster: ClusterAccess,
   namespaces: readonly string[],
-  awaited: readonly string[] = [],
+  awaited: readonly string[],
 ): Promise<ReadonlyMap<string, NamespaceStatus>> {
   const log = createLog();
   const readDeclared = watchDeclaredNamespaces(`${cluster.scope.name}-namespace`);

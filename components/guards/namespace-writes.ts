@@ -8,13 +8,12 @@ import { ClusterState, getName, readNamespace, StoredResource } from "../../lib/
 import { readFlag } from "../pulumi/operation";
 import { refreshesFirst } from "../pulumi/refresh";
 import { getRun } from "../pulumi/run";
-import { AccessConfigMap, listAccessConfigMaps } from "../kubernetes/apps/app-environment";
+import { listAccessConfigMaps } from "../kubernetes/apps/app-environment";
 import type { ClusterAccess } from "../kubernetes/cluster/cluster";
 import { isInOtherCluster } from "./cluster";
 
 const configMapType = "kubernetes:core/v1:ConfigMap";
 
-/** Does not count the ConfigMaps of `listDeferredConfigMaps`. */
 export function writesToNamespace(
   cluster: ClusterAccess,
   state: ClusterState,
@@ -38,9 +37,9 @@ export function writesToNamespace(
     .some((app) => readDeployedTokens(state, app.name)?.published !== app.tokenGeneration);
   const hasNewData = listAccessConfigMaps(settings, scope)
     .filter(isHere)
-    .some((configMap) => {
-      const old = findStoredConfigMap(state, configMap);
-      return old !== undefined && !isDeepStrictEqual(old.inputs?.data, configMap.data);
+    .some(({ resourceName, data }) => {
+      const old = findStored(state, { type: configMapType, name: resourceName, namespace: name });
+      return old !== undefined && !isDeepStrictEqual(old.inputs?.data, data);
     });
 
   return hasNewObject || hasNewToken || hasNewData;
@@ -49,13 +48,6 @@ export function writesToNamespace(
 /** The state that a preflight reads may still have the objects that this update's refresh finds deleted. */
 function recreatesDeletedObjects(): boolean {
   return !readFlag(getRun().cli, "--target", "t") && refreshesFirst();
-}
-
-export function findStoredConfigMap(
-  state: ClusterState,
-  { resourceName, namespace }: AccessConfigMap,
-): StoredResource | undefined {
-  return findStored(state, { type: configMapType, name: resourceName, namespace });
 }
 
 function findStored(

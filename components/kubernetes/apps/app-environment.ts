@@ -101,13 +101,11 @@ function buildConfigMapVariables(app: AppProfile): Variables {
   return { ...buildDiscoveryVariables(app), ...(needsImportToken ? configImportToken : {}) };
 }
 
-export interface AccessConfigMap {
+interface AccessConfigMap {
   readonly resourceName: string;
   readonly name: string;
   readonly namespace: string;
   readonly data: Variables;
-  /** Its application, if releases up to 0.5.0 did not create it with these settings. */
-  readonly addedFor?: string;
 }
 
 /**
@@ -126,12 +124,11 @@ export function listAccessConfigMaps(settings: Settings, scope: Scope): AccessCo
     ...buildConfigMapVariables(getProfile(settings, app)),
   });
 
-  const setsSpringDiscovery = [settings, ...apps].some(({ springDiscovery }) => springDiscovery !== undefined);
   const own = apps.flatMap(({ namespace, ...app }): AccessConfigMap[] => {
     if (namespace === undefined) return [];
 
     const names = { resourceName: `${scope.name}-app-access-${app.name}`, name: getAppConfigMapName(app.name) };
-    return [{ ...names, namespace, data: buildData(app), addedFor: setsSpringDiscovery ? undefined : app.name }];
+    return [{ ...names, namespace, data: buildData(app) }];
   });
 
   const readers = [...own, ...(logins?.namespaces ?? []).map(({ namespace }) => ({ namespace, data: buildData() }))];
@@ -146,26 +143,13 @@ export function listAccessConfigMaps(settings: Settings, scope: Scope): AccessCo
   return [...shared, ...own];
 }
 
-/**
- * @param endpoint resolves once applications can use it
- * @param deferred the names of those whose namespace is gone. A program cannot leave out a resource because of an
- * output, so they wait in Consul's namespace.
- */
-export function createAccessConfigMaps(
-  cluster: ClusterAccess,
-  endpoint: pulumi.Output<AppEndpoint>,
-  deferred: pulumi.Output<string[]> | undefined,
-): void {
+/** @param endpoint resolves once applications can use it */
+export function createAccessConfigMaps(cluster: ClusterAccess, endpoint: pulumi.Output<AppEndpoint>): void {
   const { scope, settings } = cluster;
-  const ready = pulumi.all([cluster.namespace, endpoint, deferred]);
-
-  function selectNamespace({ name, namespace, addedFor }: AccessConfigMap): pulumi.Input<string> {
-    if (deferred === undefined || addedFor === undefined) return namespace;
-    return deferred.apply((names) => pulumi.output(names.includes(name) ? cluster.namespace : namespace));
-  }
+  const ready = pulumi.all([cluster.namespace, endpoint]);
 
   for (const configMap of listAccessConfigMaps(settings, scope)) {
-    const metadata = { name: configMap.name, namespace: selectNamespace(configMap), labels: buildLabels("access") };
+    const metadata = { name: configMap.name, namespace: configMap.namespace, labels: buildLabels("access") };
     const data = ready.apply(() => configMap.data);
     new ConfigMap(configMap.resourceName, { metadata, data }, { ...scope.opts, provider: cluster.getDataUpdater() });
   }

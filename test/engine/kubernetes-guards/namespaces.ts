@@ -1,10 +1,8 @@
 import { deepEqual, match, ok } from "assert/strict";
 import { readFileSync, writeFileSync } from "fs";
-import { dirname, join } from "path";
+import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
-import { programDir } from "../../../cli/project/paths";
 import { readInput, readNamespace } from "../../../lib/update/cluster-state";
-import { checkOutOrSkip } from "../../support/engine/project";
 import { drainLog, readRegion, updateRegion } from "../../support/engine/region";
 import { expectRejection, exportResources, withoutExport } from "../../support/engine/rejection";
 import { itInFullRun } from "../../support/runner/scope";
@@ -18,13 +16,27 @@ const withLogins = (...names: string[]) => ({
 });
 
 export function describeNamespaceGuard(stack: GuardedStack): void {
-  describe("a namespace that was deleted under release 0.4.0", () => defineUpgradeTests(stack));
+  describe("a namespace that was deleted after it was deployed to", () => defineDeletionTests(stack));
   describe("a lost server, while a namespace is stuck in its deletion", () => defineRepairTests(stack));
   describe("a namespace that the stack writes to but does not create", () => defineWriteTests(stack));
 }
 
-function defineUpgradeTests(stack: GuardedStack): void {
-  // Without monitoring, because the alert rules have changed since that release.
+/** The fake provider creates no object, so afterwards the namespace does not exist. */
+async function deployWithNamespace(stack: GuardedStack, name: string, settings: object): Promise<void> {
+  const file = join(stack.project.workDir, "index.ts");
+  const program = readFileSync(file, "utf8");
+  const delay = "new Promise<[]>((resolve) => setTimeout(resolve, 5000, []))";
+  writeFileSync(
+    file,
+    `${program}
+    import { Namespace } from "@pulumi/kubernetes/core/v1/namespace";
+    new Namespace("any", { metadata: { name: "${name}" } }, { dependsOn: ${delay} });`,
+  );
+
+  await stack.deploy(settings).finally(() => writeFileSync(file, program));
+}
+
+function defineDeletionTests(stack: GuardedStack): void {
   const settings = { ...withApp("gone"), ...withLogins("gone") };
 
   const listObjects = async () =>
@@ -32,17 +44,9 @@ function defineUpgradeTests(stack: GuardedStack): void {
       .filter((resource) => readNamespace(resource) === "gone")
       .map((resource) => ({ name: readInput(resource, "metadata.name"), id: resource.id, inputs: resource.inputs }));
 
-  function load(source: string): void {
-    stack.project.loadProgram(source);
-    stack.project.useFakeServers();
-  }
+  before(() => deployWithNamespace(stack, "gone", settings));
 
-  before(async function () {
-    load(checkOutOrSkip(this, "7216899b", dirname(stack.project.workDir)));
-    await stack.deploy(settings).finally(() => load(programDir));
-  });
-
-  it("is only a warning in an upgrade, which writes nothing to it and leaves nothing pending", async () => {
+  it("is only a warning in an update that writes nothing to it, and leaves nothing pending", async () => {
     const before = await listObjects();
 
     match(await stack.deploy(settings), /warning: the namespace gone in consul:apps .* does not exist/);
@@ -57,6 +61,7 @@ function defineUpgradeTests(stack: GuardedStack): void {
   });
 
   const writes = {
+    "a new application": { apps: [...settings.apps, { name: "cart", namespace: "gone", services: ["cart"] }] },
     "a new token": withApp("gone", { tokenGeneration: 2 }),
     "the cache's address": { agents: { cache: { enabled: true } } },
     "the controller's Role": { agents: { controller: { enabled: true } } },
@@ -70,13 +75,6 @@ function defineUpgradeTests(stack: GuardedStack): void {
       await expectRejection(stack.project, /the namespace gone in .* does not exist/, { inPreview: false });
     });
   }
-
-  itInFullRun("gets the application's ConfigMap once it exists again", async () => {
-    await stack.kube.apply([describeNamespace("gone")]);
-    await stack.deploy(settings);
-
-    ok((await listObjects()).some(({ name }) => name === "orders-consul-access"));
-  });
 }
 
 function defineRepairTests(stack: GuardedStack): void {
@@ -128,19 +126,7 @@ function defineWriteTests(stack: GuardedStack): void {
   const { configure, deploy } = stack;
   const expectRejected = (error: RegExp) => expectRejection(stack.project, error, { inPreview: false });
 
-  it("can be created by the same program, in any order", async () => {
-    const file = join(stack.project.workDir, "index.ts");
-    const program = readFileSync(file, "utf8");
-    const delay = "new Promise<[]>((resolve) => setTimeout(resolve, 5000, []))";
-    writeFileSync(
-      file,
-      `${program}
-      import { Namespace } from "@pulumi/kubernetes/core/v1/namespace";
-      new Namespace("any", { metadata: { name: "own" } }, { dependsOn: ${delay} });`,
-    );
-
-    await deploy(withApp("own")).finally(() => writeFileSync(file, program));
-  });
+  it("can be created by the same program, in any order", () => deployWithNamespace(stack, "own", withApp("own")));
 
   it("rejects a move of the agents to a cluster that lacks it, before a server restarts", async () => {
     configure({ ...withApp("own"), cluster: { context: otherContext }, raftMultiplier: 2 });
