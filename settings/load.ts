@@ -1,5 +1,6 @@
 import { RunError } from "@pulumi/pulumi/errors";
 import { z } from "zod";
+import { isNestedTooDeeply, nestingError } from "../lib/util/nesting";
 import { describeMisplacedKeys } from "./misplaced-keys";
 import { parseSettings } from "./parse";
 import { PlainSettings, schema, Settings } from "./schema";
@@ -47,7 +48,7 @@ export function isSecretSetting(key: string): boolean {
 
 /**
  * Extracts the unvalidated settings from a stack's configuration.
- * @throws RunError if a setting is in the wrong config namespace
+ * @throws RunError if a setting is in the wrong config namespace, or nested too deeply
  */
 export function decodeSettings(config: Readonly<Record<string, string>>, project: string): Record<string, unknown> {
   rejectProjectNamespace(Object.keys(config), project);
@@ -57,6 +58,7 @@ export function decodeSettings(config: Readonly<Record<string, string>>, project
     if (!key.startsWith(namespace)) continue;
     const name = key.slice(namespace.length);
     input[name] = decodeValue(name, value);
+    if (isNestedTooDeeply(input[name])) throw new RunError(`${key}: ${nestingError}`);
   }
   return input;
 }

@@ -1,7 +1,8 @@
 import { existsSync, readFileSync } from "fs";
-import { extname, join } from "path";
-import { Document, parseAllDocuments } from "yaml";
+import { basename, extname, join } from "path";
+import { Document } from "yaml";
 import { decodeText } from "../lib/contents/folder/text";
+import { parseYamlDocuments } from "../lib/util/yaml";
 
 /** In the order in which Pulumi tries them. A project's stack files have the same extension. */
 const projectFileNames = ["Pulumi.json", "Pulumi.yaml", "Pulumi.yml"];
@@ -45,5 +46,9 @@ export function readPulumiFile(file: string): {
 export function parsePulumiDocuments(file: string): Document.Parsed[] {
   // Pulumi reads a lone CR as a line break, and the YAML library does not.
   const text = decodeText(readFileSync(file))?.replace(/\r\n?/g, "\n");
-  return parseAllDocuments(text ?? "", { merge: true });
+  try {
+    return parseYamlDocuments(text ?? "", { merge: true });
+  } catch (cause) {
+    throw new Error(`${basename(file)}: ${(cause as Error).message}`, { cause });
+  }
 }

@@ -1,4 +1,6 @@
-import { Document, isScalar, LineCounter, parseAllDocuments, Scalar, ScalarTag, visit } from "yaml";
+import { Document, LineCounter, Scalar, ScalarTag, visit } from "yaml";
+import { isNestedTooDeeply, nestingError } from "../../lib/util/nesting";
+import { parseYamlDocuments } from "../../lib/util/yaml";
 
 // Parses YAML the way the Pulumi CLI does, which uses Go's gopkg.in/yaml.v3. The rules and their sources are in
 // docs/contributing/assumptions/pulumi.md#stack-files.
@@ -48,18 +50,18 @@ const escapedSlash = /^([^\\]|\\[^/])*\\\//;
  */
 export function parseGoYaml(bytes: Uint8Array): YamlValue {
   const lineCounter = new LineCounter();
-  const [document] = parseAllDocuments(decodeText(bytes), {
+  const [document] = parseYamlDocuments(decodeText(bytes), {
     lineCounter,
     schema: "failsafe",
     merge: true,
     resolveKnownTags: false,
     customTags: [...scalarTags],
     // Keys are compared by their source text: 8 and "8" are duplicates, but 010 and 8 are not.
-    uniqueKeys: (a, b) => isScalar(a) && isScalar(b) && a.source === b.source,
+    identifyKey: ({ source }) => source,
     keepSourceTokens: true,
     logLevel: "error",
   });
-  if (document === undefined || !("contents" in document)) return null;
+  if (document === undefined) return null;
 
   const { errors, warnings, directives } = document;
   if (directives.yaml.explicit && directives.yaml.version !== "1.1") {
@@ -67,10 +69,13 @@ export function parseGoYaml(bytes: Uint8Array): YamlValue {
   }
 
   const error = errors[0] ?? warnings.find(({ message }) => message.includes(tagPrefix));
-  if (error) throw new Error(error.message.split("\n")[0]?.replace(/:$/, ""));
+  if (error) throw new Error(error.message);
   rejectYaml12Syntax(document, lineCounter);
 
-  return stringifyKeys(document.toJS({ mapAsMap: true, maxAliasCount: 10_000 }));
+  const value: unknown = document.toJS({ mapAsMap: true, maxAliasCount: 10_000 });
+  // Aliases can add levels, or form a cycle.
+  if (isNestedTooDeeply(value)) throw new Error(nestingError);
+  return stringifyKeys(value);
 }
 
 /** Rejects two YAML 1.2 constructs that users are likely to write and that Go's parser does not support. */

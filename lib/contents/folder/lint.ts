@@ -1,8 +1,8 @@
 // Checks the names and values of items in a folder. The `check` functions throw; `lintItem` returns warnings.
 
 import { extname } from "path";
-import { parseAllDocuments } from "yaml";
 import { formatDocsPath } from "../../util/hints";
+import { parseYamlDocuments } from "../../util/yaml";
 import { looksSecret, textOfItem } from "../mask";
 import type { Item, ItemRef } from "../../consul/kinds/model";
 import { insertSecrets, referencedSecrets } from "../secrets";
@@ -71,11 +71,11 @@ function syntaxWarning({ name, value }: Item): string | undefined {
     Object.fromEntries(referencedSecrets(value).map((secret) => [secret, "0"])),
   ) as string;
 
-  if (extension === ".yml" || extension === ".yaml") {
-    const [error] = parseAllDocuments(text).flatMap(({ errors }) => errors);
-    return error && `line ${error.linePos?.[0].line ?? 1}: invalid YAML (${error.code})`;
-  }
   try {
+    if (extension !== ".json") {
+      const [error] = parseYamlDocuments(text).flatMap(({ errors }) => errors);
+      return error && `line ${error.linePos?.[0].line ?? 1}: invalid YAML (${error.code})`;
+    }
     parseJson(text);
     return undefined;
   } catch (error) {

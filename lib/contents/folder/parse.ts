@@ -1,14 +1,18 @@
 // Parses the HCL, JSON and YAML files that declare config entries, prepared queries and external services.
 
 import { randomUUID } from "crypto";
-import { parseAllDocuments, visit } from "yaml";
+import { visit } from "yaml";
 import { Literal } from "../../consul/kinds/fields";
 import { isObject, Json } from "../../consul/kinds/model";
+import { isNestedTooDeeply, maxNesting, nestingError } from "../../util/nesting";
+import { parseYamlDocuments } from "../../util/yaml";
 
 /** Parses a file of config entries, queries or services. Numbers such as 1.10 are returned as a `Literal`. */
 export function parseObjects(text: string, extension: string): Json[] {
   const objects = parseDocuments(text, extension).flat();
   if (objects.length === 0 || !objects.every(isObject)) throw new Error("expected an object or a list of objects");
+  // YAML aliases can add levels, or form a cycle.
+  if (objects.some((object) => isNestedTooDeeply(object))) throw new Error(nestingError);
   return objects;
 }
 
@@ -17,6 +21,7 @@ function parseDocuments(text: string, extension: string): unknown[] {
   if (!isHcl && extension !== ".json") return parseYaml(text);
 
   if (!isHcl) parseJson(text);
+  checkNesting(text);
   const document = keepNumberSpelling(text, isHcl ? hclToJson : (json) => json);
   checkRepeatedFields(text, isHcl);
   return [document];
@@ -34,7 +39,7 @@ export function parseJson(text: string): unknown {
 }
 
 function parseYaml(text: string): unknown[] {
-  const values = parseAllDocuments(text, { stringKeys: true }).map((document): unknown => {
+  const values = parseYamlDocuments(text, { stringKeys: true }).map((document): unknown => {
     const [error] = document.errors;
     if (error) {
       throw new Error(`line ${error.linePos?.[0].line ?? "?"}: ${error.message.split(/ at line |\n/)[0] ?? ""}`);
@@ -52,9 +57,18 @@ function parseYaml(text: string): unknown[] {
   return values.filter((value) => value !== null);
 }
 
-/** In JSON and HCL: a string, comment, heredoc, identifier, brace or decimal number. */
+/** In JSON and HCL: a string, comment, heredoc, identifier, brace, bracket or decimal number. */
 const token =
-  /"(?:[^"\\]|\\.)*"|(?:#|\/\/).*|\/\*[^]*?\*\/|<<-?(\w+)\n[^]*?^\s*\1$|0x\w+|[\p{L}_][\p{L}\d_.-]*|[{}]|(-?\d[\d.]*(?:e[+-]?\d+)?)/gimu;
+  /"(?:[^"\\]|\\.)*"|(?:#|\/\/).*|\/\*[^]*?\*\/|<<-?(\w+)\n[^]*?^\s*\1$|0x\w+|[\p{L}_][\p{L}\d_.-]*|[{}[\]]|(-?\d[\d.]*(?:e[+-]?\d+)?)/gimu;
+
+function checkNesting(text: string): void {
+  let depth = 0;
+  for (const { 0: word, index } of text.matchAll(token)) {
+    if (word === "{" || word === "[") depth++;
+    if (word === "}" || word === "]") depth--;
+    if (depth > maxNesting) throw new Error(`line ${lineAt(text, index)}: ${nestingError}`);
+  }
+}
 
 /** Both parsers keep the last value of a repeated field, which merges two objects in one HCL file into a third. */
 function checkRepeatedFields(text: string, isHcl: boolean): void {
