@@ -79,7 +79,7 @@ export const steps = {
   }),
   takeUpgradeSnapshot: defineStep({
     title: "Take a snapshot for a rollback",
-    when: "The Consul version changes, and `backups` is set",
+    when: "The Consul version changes",
     lock: "required",
     check: needsUpgradeSnapshot,
     apply: takeUpgradeSnapshot,

@@ -23,7 +23,6 @@ export interface Update {
 
 export interface UpdateSettings extends TargetSettings {
   readonly servers?: (NonNullable<TargetSettings["servers"]> & { readonly extraConfig?: ConfigTree }) | undefined;
-  readonly backups?: object | undefined;
   readonly gate: {
     readonly waitMinutes: number;
     readonly skip: readonly string[];

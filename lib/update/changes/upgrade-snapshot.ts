@@ -19,9 +19,8 @@ interface Upgrade {
 const updatesWithSnapshot = new WeakSet<UpgradeUpdate>();
 
 export function needsUpgradeSnapshot(update: UpgradeUpdate, { deployedVersion }: Upgrade): boolean {
-  const { backups, version } = update.settings;
-  const isUpgrade = deployedVersion !== undefined && deployedVersion !== version;
-  return backups !== undefined && isUpgrade && !updatesWithSnapshot.has(update);
+  const isUpgrade = deployedVersion !== undefined && deployedVersion !== update.settings.version;
+  return isUpgrade && !updatesWithSnapshot.has(update);
 }
 
 /** A snapshot from the middle of an upgrade is no use for a rollback, and would displace the one that is. */

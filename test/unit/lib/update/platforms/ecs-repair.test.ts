@@ -123,7 +123,7 @@ describe("the repair of ECS servers", () => {
     warnings = [];
   });
 
-  function createUpdate({ skip = [] as string[], waitMinutes = 1, backups = undefined as object | undefined } = {}) {
+  function createUpdate({ skip = [] as string[], waitMinutes = 1 } = {}) {
     const ignore = (): void => undefined;
     const credentials = { caCertificate: "", gossipKeys: [""] as const, agentToken: "", managementToken: "" };
 
@@ -140,7 +140,6 @@ describe("the repair of ECS servers", () => {
           gossip: { generation: 1, alsoAccepted: [] },
           tokens: { agentGeneration: 1, managementGeneration: 1 },
           gate: { waitMinutes, skip },
-          backups,
         },
         log: { progress: ignore, info: ignore, warn: (line) => void warnings.push(line) },
         pollIntervalMs: 1,
@@ -250,14 +249,14 @@ describe("the repair of ECS servers", () => {
     cloud.instances["consul-3"] = { unit: "crash-loop", installed: "bad", tags: { "consul-version": "1.22.1" } };
     cloud.hasLeaderForSnapshot = true;
 
-    await rejects(converge(createUpdate({ backups: {} })), /cannot take a snapshot/);
+    await rejects(converge(createUpdate()), /cannot take a snapshot/);
     deepEqual([...new Set(cloud.changes)], ["snapshot"]);
   });
 
   it("tries the snapshot for a rollback before a repair installs a new version", async () => {
     cloud.instances["consul-3"] = { unit: "crash-loop", installed: "bad", tags: { "consul-version": "1.22.1" } };
 
-    await converge(createUpdate({ backups: {} }));
+    await converge(createUpdate());
 
     deepEqual([...new Set(cloud.changes)], ["snapshot", "reload consul-3"]);
     match(warnings.join("\n"), /cannot take a snapshot .*continuing because consul-3 is down/s);
