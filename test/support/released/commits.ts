@@ -11,6 +11,7 @@ export const releases = [
   { commit: "502ee5d0", description: "before disks could read as noise" },
   { commit: "c228c951", description: "before a refresh worked with the real provider" },
   { commit: "99aaafc1", description: "before any server could leave a lost zone" },
+  { commit: "210f34ed", description: "before the defaults were safe" },
 ] as const;
 
 export const previousRelease: string = (releases.at(-1) ?? releases[0]).commit;
