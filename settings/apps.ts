@@ -3,6 +3,7 @@ import { z } from "zod";
 import { listAppServices, snapshotMetricsKey } from "../lib/consul/acl/applications";
 import { reservedServices } from "../lib/consul/acl/logins";
 import { normalizeSpringServiceName } from "../lib/consul/acl/presets";
+import { validatePolicy } from "../lib/consul/acl/rules";
 import { springDiscoveryModes } from "../lib/apps/spring-environment";
 import { contents } from "./contents";
 import { reportDuplicates, rule } from "./validation";
@@ -25,11 +26,16 @@ const prefixPattern = /^[^\s"\\/][^\s"\\]*$/;
 const expectedPrefix = "a KV prefix such as config/orders/, with no quotes or leading slash";
 const reservedPrefix = `${dirname(snapshotMetricsKey)}/`;
 
-const readPrefix = text(expectedPrefix, prefixPattern);
-const writePrefix = text(
-  `${expectedPrefix}, that does not overlap the reserved prefix ${reservedPrefix}`,
-  prefixPattern,
-  (value) => reservedPrefix.startsWith(value) || value.startsWith(reservedPrefix),
+/** Consul takes every character of a prefix literally. A final `*` is removed, because `services` has that form. */
+const readPrefix = text(expectedPrefix, prefixPattern, (value) => /^\*+$|\p{Cc}/u.test(value))
+  .overwrite((value) => value.replace(/\*+$/, ""))
+  .refine((prefix) => !/[*{}]/.test(prefix), {
+    error: "must be a literal prefix: Consul expands no wildcard, list or variable. List each prefix",
+    abort: true,
+  });
+const writePrefix = readPrefix.refine(
+  (prefix) => !reservedPrefix.startsWith(prefix) && !prefix.startsWith(reservedPrefix),
+  { error: `must be ${expectedPrefix}, that does not overlap the reserved prefix ${reservedPrefix}` },
 );
 const prefixList = (prefix: z.ZodString) => list(prefix, "a list of KV prefixes").default([]);
 
@@ -43,23 +49,25 @@ export const permissions = {
     })
     .prefault({})
     .describe("KV permissions of the application."),
-  policy: text("a string of Consul ACL rules").optional().describe("Additional rules in Consul's ACL policy language."),
+  policy: text("a string of Consul ACL rules")
+    .refine((policy) => validatePolicy(policy) === undefined, { error: ({ input }) => validatePolicy(String(input)) })
+    .optional()
+    .describe("Additional rules in Consul's ACL policy language, as HCL or JSON."),
   preset: oneOf("spring")
     .optional()
     .describe(
-      "Adds the permissions that a framework needs for each service. `spring` can register NAME and NAME-management, and read Spring Cloud Consul's shared configuration and the configuration of NAME, with all profiles.",
+      "Adds the permissions that a framework needs for each service. `spring` can register NAME and NAME-management, and read Spring Cloud Consul's shared configuration and the configuration of NAME, with all profiles. A prefix such as `shop-*` covers every NAME that starts with it.",
     ),
 };
 
 /** Why a preset cannot be applied to a service. Undefined if it can. */
 export function validatePresetService(name: string): string | undefined {
-  if (name.endsWith("*")) {
-    return "must be an exact name with `preset`, because a prefix could match another application's configuration. List each spring.application.name";
-  }
   const registeredName = normalizeSpringServiceName(name);
   if (!matchesReservedService(registeredName)) return undefined;
   return `cannot be used with \`preset\`: it would register the reserved service ${registeredName}. Choose another name`;
 }
+
+export const defaultDrainSeconds = 10;
 
 export const springDiscovery = oneOf(...springDiscoveryModes).optional();
 
@@ -86,7 +94,7 @@ const app = z.strictObject({
   preset: permissions.preset,
   springDiscovery: springDiscovery.describe("Overrides `consul:springDiscovery` for this application."),
   drainSeconds: integer(1, 600, "seconds")
-    .default(10)
+    .default(defaultDrainSeconds)
     .describe(
       "How long a terminating pod keeps serving after the controller has hidden the pod from discovery. Used by the injection label and the `apps` output. Must exceed the time for which the pod's callers cache a lookup.",
     ),

@@ -4,6 +4,7 @@ import { officialSources } from "../lib/consul/versions/releases";
 import { defaultControllerImage } from "../lib/controller/files";
 import { formatCommand, formatDocsPath } from "../lib/util/hints";
 import { defaultCacheImage } from "../lib/node-cache/config";
+import { collectAppWarnings } from "./app-warnings";
 import { collectExtraConfigWarnings } from "./extra-config-warnings";
 import { collectGateWarnings } from "./gate-warnings";
 import { isWidePublicCidr } from "../lib/util/ip";
@@ -63,7 +64,11 @@ export function collectWarnings(
     );
   }
 
-  warnings.push(...collectGateWarnings(settings.gate), ...collectProductionWarnings(settings));
+  warnings.push(
+    ...collectGateWarnings(settings.gate),
+    ...collectProductionWarnings(settings),
+    ...collectAppWarnings(settings),
+  );
   return [...warnings, ...collectCidrWarnings(settings), ...collectEncryptionWarnings(settings)];
 }
 

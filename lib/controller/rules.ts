@@ -7,5 +7,9 @@ import { listNamespaceServices, NamespaceConfig } from "./runtime/config";
 export function buildControllerRules(namespaces: readonly NamespaceConfig[]): string[] {
   const services = [...new Set(namespaces.flatMap(listNamespaceServices))].sort();
   const reserved = services.includes("*") ? buildReadOnlyRules("service", reservedServices) : [];
-  return [...services.map(formatServiceWriteRule), ...reserved, 'node_prefix "" { policy = "read" }'];
+  return [
+    ...services.map((service) => formatServiceWriteRule(service)),
+    ...reserved,
+    'node_prefix "" { policy = "read" }',
+  ];
 }

@@ -969,11 +969,11 @@ export interface ConsulClusterArgs {
       write?: string[];
     };
     /**
-     * Additional rules in Consul's ACL policy language.
+     * Additional rules in Consul's ACL policy language, as HCL or JSON.
      */
     policy?: string;
     /**
-     * Adds the permissions that a framework needs for each service. `spring` can register NAME and NAME-management, and read Spring Cloud Consul's shared configuration and the configuration of NAME, with all profiles.
+     * Adds the permissions that a framework needs for each service. `spring` can register NAME and NAME-management, and read Spring Cloud Consul's shared configuration and the configuration of NAME, with all profiles. A prefix such as `shop-*` covers every NAME that starts with it.
      */
     preset?: "spring";
     /**
@@ -1043,11 +1043,11 @@ export interface ConsulClusterArgs {
         write?: string[];
       };
       /**
-       * Additional rules in Consul's ACL policy language.
+       * Additional rules in Consul's ACL policy language, as HCL or JSON.
        */
       policy?: string;
       /**
-       * Adds the permissions that a framework needs for each service. `spring` can register NAME and NAME-management, and read Spring Cloud Consul's shared configuration and the configuration of NAME, with all profiles.
+       * Adds the permissions that a framework needs for each service. `spring` can register NAME and NAME-management, and read Spring Cloud Consul's shared configuration and the configuration of NAME, with all profiles. A prefix such as `shop-*` covers every NAME that starts with it.
        */
       preset?: "spring";
     }[];

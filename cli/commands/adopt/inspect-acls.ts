@@ -1,7 +1,6 @@
 import { z } from "zod";
 import { mapConcurrently } from "../../../lib/util/collections";
-import { isObject } from "../../../lib/consul/kinds/model";
-import { parseObjects } from "../../../lib/contents/folder/parse";
+import { parsePolicy } from "../../../lib/consul/acl/rules";
 import { AccessCheck, ApiReader, nullableList, tokenHint } from "./api-reader";
 import { Cluster, topics } from "./cluster";
 import { ApiEndpoint, sendRequest } from "./http-client";
@@ -130,17 +129,9 @@ async function readGrants(api: ApiReader, policyId: string): Promise<Grants> {
 
 /** @param rules in HCL or JSON */
 export function parseServiceGrants(rules: string): Grants {
-  const [policy] = rules.trim() === "" ? [] : parseObjects(rules, rules.trim().startsWith("{") ? ".json" : ".hcl");
-
-  const listWritable = (blocks: unknown) =>
-    toObjects(blocks)
-      .flatMap((block) => Object.entries(block))
-      .filter(([name, body]) => name !== "" && toObjects(body).some((rule) => rule.policy === "write"))
-      .map(([name]) => name);
-  return { names: listWritable(policy?.service), prefixes: listWritable(policy?.service_prefix) };
-}
-
-/** HCL turns each block into a list of objects, whereas JSON may have the object itself. */
-function toObjects(value: unknown): Readonly<Record<string, unknown>>[] {
-  return [value].flat().filter(isObject);
+  const listWritable = (kind: string): string[] =>
+    parsePolicy(rules)
+      .filter(({ resource, fields }) => resource === kind && fields.policy === "write")
+      .flatMap(({ name = "" }) => (name === "" ? [] : [name]));
+  return { names: listWritable("service"), prefixes: listWritable("service_prefix") };
 }

@@ -7,7 +7,7 @@ import type { NamespaceConfig, ServicePatterns } from "../../../lib/controller/r
 import { getAppSecretName } from "../../../lib/update/resource-names";
 import { groupBy } from "../../../lib/util/collections";
 import type { Settings } from "../../../settings";
-import { listPodSecrets } from "./pods";
+import { listAddresses, listPodSecrets } from "./pods";
 
 export type App = Pick<
   NonNullable<Settings["apps"]>[number],
@@ -61,4 +61,18 @@ export function groupPodsByApp(apps: readonly App[], pods: readonly V1Pod[]): Ma
       return ownUses === undefined ? [] : [[app, ownUses.map(({ pod }) => pod)]];
     }),
   );
+}
+
+/** Whether its token is for a prefix of services, which several workloads may then share. */
+export function isTeam({ services }: App): boolean {
+  return services.some((service) => service.endsWith("*"));
+}
+
+/** Returns a test for whether a pod has one of these instances. */
+export function matchPods(instances: readonly Instance[]): (pod: V1Pod) => boolean {
+  // An instance can also have its node's address, or a name that starts with its pod's.
+  const hosts = new Set(
+    instances.flatMap(({ address, nodeAddress }) => [address || nodeAddress, address.split(".")[0]]),
+  );
+  return (pod) => [...listAddresses(pod), pod.status?.hostIP, pod.metadata?.name].some((host) => hosts.has(host));
 }

@@ -6,7 +6,7 @@ import { listAppServices } from "../../../lib/consul/acl/applications";
 import { listsReadinessGate } from "../../../lib/controller/runtime/config";
 import { getAppConfigMapName, getAppSecretName } from "../../../lib/update/resource-names";
 import { formatDocsPath } from "../../../lib/util/hints";
-import type { App, AppFault, Registrations } from "./catalog";
+import { App, AppFault, isTeam, Registrations } from "./catalog";
 import { listConfigMaps } from "./environment";
 import { describeWorkloads, formatRecreateHint, isTerminating, listContainers, listPodSecrets } from "./pods";
 
@@ -69,15 +69,22 @@ function explain(pod: V1Pod, { apps, injected }: Registrations): AppFault {
 /** Names are unique in a stack, and a copy that could register the original's service would get its calls. */
 function explainOtherNamespace(original: App, namespace: string, apps: readonly App[]): AppFault {
   const taken = apps.filter((app) => app.namespace !== namespace).map((app) => app.name);
-  const name = findFreeName(`${original.name}-${namespace}`, taken);
+  // A team's prefix would cover a name that starts with its own.
+  const name = findFreeName(
+    isTeam(original) ? `${namespace}-${original.name}` : `${original.name}-${namespace}`,
+    taken,
+  );
   const isListed = apps.some((app) => app.name === name);
   const registers = listAppServices(original).length > 0;
 
-  const permissions = original.preset === undefined ? `, services: [${name}]` : `, preset: ${original.preset}`;
+  const services = `, services: [${name}${isTeam(original) ? "-*" : ""}]`;
+  const preset = original.preset === undefined ? "" : `, preset: ${original.preset}`;
+  const permissions = preset === "" || isTeam(original) ? services + preset : preset;
   const entry = `{ name: ${name}, namespace: ${namespace}${registers ? permissions : ""} }`;
+  const serviceName = isTeam(original) ? "the start of each service's name" : "the service's name";
   const steps = [
     ...(isListed ? [] : [`add \`${entry}\` to consul:apps`, "run `pulumi up`"]),
-    `set the label${registers ? " and the service's name" : ""} to ${name}`,
+    `set the label${registers ? ` and ${serviceName}` : ""} to ${name}`,
   ];
 
   const place = original.namespace === undefined ? "outside Kubernetes" : `in the namespace ${original.namespace}`;

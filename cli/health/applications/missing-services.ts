@@ -7,7 +7,16 @@ import { findCondition, hasPodEnded, isPodReady } from "../../../lib/kubernetes/
 import { getWorkload, getWorkloadKey } from "../../../lib/kubernetes/workload";
 import { groupBy } from "../../../lib/util/collections";
 import { formatDocsPath } from "../../../lib/util/hints";
-import { App, AppFault, groupPodsByApp, Instance, listServicePatterns, Registrations } from "./catalog";
+import {
+  App,
+  AppFault,
+  groupPodsByApp,
+  Instance,
+  isTeam,
+  listServicePatterns,
+  matchPods,
+  Registrations,
+} from "./catalog";
 import { findUnconnectedPods } from "./labelled-pods";
 import { createPodDiagnosis, Diagnose } from "./pod-diagnosis";
 import { formatPod, isTerminating } from "./pods";
@@ -73,10 +82,35 @@ function findAppsWithoutInstance(
 
   const absent = missing.filter((app) => !podsByApp.has(app));
   const byPlatform = groupBy(absent, ({ namespace }) => namespace !== undefined);
+  const teams = apps.filter((app) => isTeam(app) && !missing.includes(app));
+  const inTeams = [...groupPodsByApp(teams, lasting)].flatMap(([app, ownPods]) => {
+    const unexplained = listPodsOfMissingWorkloads(app, ownPods, instances).filter((pod) => !waiting.has(pod));
+    const describe = (some: readonly V1Pod[]) =>
+      `a workload of the application ${app.name} has no passing instance in ${formatPods(some)}`;
+    return describeCauses(unexplained, diagnose, describe);
+  });
+
   return [
     ...deployed,
+    ...inTeams,
     ...[...byPlatform].flatMap(([isInKubernetes, some]) => describeAbsentApps(some, isInKubernetes)),
   ];
+}
+
+/** One service of a team says nothing about its others. Without a preset, a workload need not register at all. */
+function listPodsOfMissingWorkloads(app: App, pods: readonly V1Pod[], instances: readonly Instance[]): V1Pod[] {
+  const patterns = listServicePatterns(app);
+  const own = instances.filter(({ service }) => matchesService(patterns, service));
+  const isRegistered = matchPods(own);
+  const isPassing = matchPods(own.filter((instance) => instance.isPassing));
+
+  const workloads = groupBy(
+    pods.filter((pod) => !isWorker(pod)),
+    getWorkloadKey,
+  );
+  return [...workloads.values()]
+    .filter((replicas) => !replicas.some(isPassing) && (app.preset !== undefined || replicas.some(isRegistered)))
+    .flat();
 }
 
 /** The workload that registers may have lost its label. A preset alone does not show that there is one. */

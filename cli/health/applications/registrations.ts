@@ -9,17 +9,9 @@ import { escapeControlCharacters, shellQuote } from "../../../lib/util/escape";
 import { formatSecretCommand } from "../../../lib/util/hints";
 import { getAppSecretName } from "../../../lib/update/resource-names";
 import { findMissingGates, findUnfollowedGates, findUnnoticedHangs, listRegisteredPods } from "./app-pods";
-import { App, groupPodsByApp, listServicePatterns, Registrations } from "./catalog";
+import { App, groupPodsByApp, listServicePatterns, matchPods, Registrations } from "./catalog";
 import { findInjectedApp, formatWorkerHint } from "./labelled-pods";
-import {
-  describeWorkloads,
-  formatPod,
-  formatRecreateHint,
-  getOwner,
-  indexAgents,
-  indexByAddress,
-  listAddresses,
-} from "./pods";
+import { describeWorkloads, formatPod, formatRecreateHint, getOwner, indexAgents, indexByAddress } from "./pods";
 import { findShortDrains } from "./short-drains";
 
 /** An application whose token some pod has. */
@@ -81,13 +73,7 @@ function findInstancesWithoutPod(
 }
 
 function findUnregisteredPods(app: RunningApp, { instances, injected }: Registrations): string[] {
-  const ownInstances = instances.filter(({ service }) => app.ownServices.has(service));
-  // An instance can also have its node's address, or a name that starts with its pod's.
-  const hosts = new Set(
-    ownInstances.flatMap(({ address, nodeAddress }) => [address || nodeAddress, address.split(".")[0]]),
-  );
-  const isRegistered = (pod: V1Pod): boolean =>
-    [...listAddresses(pod), pod.status?.hostIP, pod.metadata?.name].some((host) => hosts.has(host));
+  const isRegistered = matchPods(instances.filter(({ service }) => app.ownServices.has(service)));
 
   const ownPods = [...app.pods].filter((pod) => !isWorker(pod));
   const registering = new Set(ownPods.filter(isRegistered).flatMap((pod) => getOwner(pod)?.uid ?? []));

@@ -1,5 +1,6 @@
 import { AclObject, buildPolicy, buildToken } from "./objects";
 import { getSpringPermissions, PresetPermissions } from "./presets";
+import { findPrefixRule, formatPolicy, parsePolicy, Rule } from "./rules";
 import { digest } from "../config/secrets";
 
 export interface AppPermissions {
@@ -7,9 +8,9 @@ export interface AppPermissions {
   readonly services: readonly string[];
   /** KV key prefixes. Write access includes read access. */
   readonly kv: { readonly read: readonly string[]; readonly write: readonly string[] };
-  /** Additional ACL rules in HCL. */
+  /** Additional ACL rules in HCL or JSON. */
   readonly policy?: string | undefined;
-  /** Adds what this framework needs for each of `services`, which must be exact names. */
+  /** Adds what this framework needs for each of `services`. */
   readonly preset?: "spring" | undefined;
 }
 
@@ -24,9 +25,9 @@ export interface Grant {
 /** KV key to which the snapshot script writes Prometheus metrics. It can be scraped with `?raw` from any server. */
 export const snapshotMetricsKey = "consul-snapshot/metrics";
 
-export function formatServiceWriteRule(name: string): string {
-  if (name.endsWith("*")) return `service_prefix "${name.slice(0, -1)}" { policy = "write" }`;
-  return `service "${name}" { policy = "write" }`;
+export function formatServiceWriteRule(name: string, writesIntentions = false): string {
+  const body = writesIntentions ? '{ policy = "write", intentions = "write" }' : '{ policy = "write" }';
+  return name.endsWith("*") ? `service_prefix "${name.slice(0, -1)}" ${body}` : `service "${name}" ${body}`;
 }
 
 /** With a preset, an application that lists no services registers under its own name. */
@@ -49,25 +50,55 @@ export function listWritableServices(permissions: Pick<AppPermissions, "services
   return appendMissing(permissions.services, getImpliedPermissions(permissions).services);
 }
 
-export function buildAppRules(permissions: AppPermissions): string[] {
+/**
+ * In Consul, the most specific rule wins. So each rule here keeps the access that a shorter prefix would have given.
+ * @param shared the permissions of another policy that the same tokens have
+ */
+export function buildAppRules(permissions: AppPermissions, shared?: AppPermissions): string[] {
   const { kv, policy } = permissions;
-  const implied = getImpliedPermissions(permissions);
+  const all = shared === undefined ? [permissions] : [permissions, shared];
+  const granted = all.flatMap((holder): Rule[] => [
+    ...holder.kv.write.map((name) => ({ resource: "key_prefix", name, fields: { policy: "write" } })),
+    ...parsePolicy(holder.policy ?? ""),
+  ]);
 
-  // The longest matching prefix wins, so a read rule inside a writable prefix would remove write access there.
-  const isReadOnly = (path: string) => !kv.write.some((writable) => path.startsWith(writable));
-  const readOnlyPrefixes = appendMissing(kv.read, implied.prefixes).filter(isReadOnly);
+  function getKeyAccess(path: string): "read" | "list" | "write" {
+    const access = findPrefixRule(granted, "key", path)?.fields.policy;
+    return access === "write" || access === "list" ? access : "read";
+  }
 
-  const rules = [
-    ...listWritableServices(permissions).map(formatServiceWriteRule),
+  function formatServiceRule(service: string): string {
+    const intentions = findPrefixRule(granted, "service", service.replace(/\*$/, ""))?.fields.intentions;
+    return formatServiceWriteRule(service, intentions === "write");
+  }
+
+  const formatKeyRule = ({ resource, path }: ReadPath): string =>
+    `${resource} "${path}" { policy = "${getKeyAccess(path)}" }`;
+  const isReadOnly = ({ path }: ReadPath): boolean => getKeyAccess(path) === "read";
+
+  return [
+    ...listWritableServices(permissions).map(formatServiceRule),
     'service_prefix "" { policy = "read" }',
     'node_prefix "" { policy = "read" }',
-    ...readOnlyPrefixes.map((prefix) => `key_prefix "${prefix}" { policy = "read" }`),
-    ...implied.keys.filter(isReadOnly).map((key) => `key "${key}" { policy = "read" }`),
+    ...listReadPaths(permissions).filter(isReadOnly).map(formatKeyRule),
+    // The other policy's read rules stay, so they have to be outranked.
+    ...(shared ? listReadPaths(shared).filter((path) => !isReadOnly(path)) : []).map(formatKeyRule),
     ...kv.write.map((prefix) => `key_prefix "${prefix}" { policy = "write" }`),
+    ...(policy === undefined ? [] : [formatPolicy(policy)]),
   ];
-  if (policy !== undefined) rules.push(policy.trim());
+}
 
-  return rules;
+interface ReadPath {
+  readonly resource: "key" | "key_prefix";
+  readonly path: string;
+}
+
+function listReadPaths(permissions: AppPermissions): ReadPath[] {
+  const { prefixes, keys } = getImpliedPermissions(permissions);
+  return [
+    ...appendMissing(permissions.kv.read, prefixes).map((path) => ({ resource: "key_prefix", path }) as const),
+    ...keys.map((path) => ({ resource: "key", path }) as const),
+  ];
 }
 
 /** Lets Prometheus read the metrics of agents and servers, and the snapshot metrics. */

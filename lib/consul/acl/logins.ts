@@ -50,26 +50,34 @@ export function buildLoginObjects(
     Config: { Host: reviewer.apiServer, CACert: reviewer.caCertificate, ServiceAccountJWT: reviewer.token },
   });
 
-  return [...logins.flatMap((login) => buildLoginBindings(stackName, login)), authMethod];
+  const namespaceEntries = new Map(
+    logins.filter(({ serviceAccounts }) => serviceAccounts.length === 0).map((login) => [login.namespace, login]),
+  );
+  const bindings = logins.flatMap((login) =>
+    buildLoginBindings(stackName, login, namespaceEntries.get(login.namespace)),
+  );
+  return [...bindings, authMethod];
 }
 
-function buildLoginBindings(stackName: StackName, login: Login): AclObject[] {
+/** @param namespaceEntry the entry for all service accounts of the namespace, whose policy a listed account also gets */
+function buildLoginBindings(stackName: StackName, login: Login, namespaceEntry: Login | undefined): AclObject[] {
   const { namespace, serviceAccounts, services } = login;
   const inNamespace = `serviceaccount.namespace=="${namespace}"`;
 
   if (serviceAccounts.length > 0) {
+    const shared = namespaceEntry && { ...namespaceEntry, services: namespaceEntry.services ?? [] };
+
     return serviceAccounts.flatMap((account) => {
       // Kubernetes names cannot contain an underscore, so this name is unique.
       const name = `${namespace}_${account}`;
       const selector = `${inNamespace} and serviceaccount.name=="${account}"`;
-      return buildPolicyBinding(stackName, name, selector, { ...login, services: services ?? [account] });
+      const rules = buildAppRules({ ...login, services: services ?? [account] }, shared);
+      return buildPolicyBinding(stackName, name, selector, rules);
     });
   }
 
-  const namespaceBinding = buildPolicyBinding(stackName, namespace, inNamespace, {
-    ...login,
-    services: services ?? [],
-  });
+  const namespaceRules = buildAppRules({ ...login, services: services ?? [] });
+  const namespaceBinding = buildPolicyBinding(stackName, namespace, inNamespace, namespaceRules);
   if (services !== undefined) return namespaceBinding;
 
   // A second rule gives each service account the service identity of its own name. The match ignores case because an
@@ -89,13 +97,13 @@ function buildPolicyBinding(
   stackName: StackName,
   name: string,
   selector: string,
-  permissions: AppPermissions,
+  rules: readonly string[],
 ): AclObject[] {
   const policyName = `login_${deriveStackId(stackName)}_${name}`;
   const description = formatDescription(`logins of ${name.replace("_", "/")}`, stackName);
 
   return [
-    buildPolicy(policyName, description, getGrantOwner(stackName), buildAppRules(permissions)),
+    buildPolicy(policyName, description, getGrantOwner(stackName), rules),
     buildBindingRule(stackName, name, { Selector: selector, BindType: "policy", BindName: policyName }),
   ];
 }

@@ -7,7 +7,7 @@ import { looksSecret, textOfItem } from "../mask";
 import type { Item, ItemRef } from "../../consul/kinds/model";
 import { insertSecrets, referencedSecrets } from "../secrets";
 import { isTerraformState } from "../terraform-state";
-import { parseJson } from "./parse";
+import { parseJson } from "../../consul/kinds/parse";
 
 /** Consul's default for `limits.kv_max_value_size`. */
 export const maxValueSize = 512 << 10;

@@ -6,7 +6,7 @@ import { isTemplate } from "../../consul/kinds/queries";
 import { entryKinds, nearest, ReportError, toApiObject, typeOf } from "../../consul/kinds/fields";
 import { Item, Json, Kind, omit } from "../../consul/kinds/model";
 import { isSecretReference } from "../secrets";
-import { parseObjects } from "./parse";
+import { parseObjects } from "../../consul/kinds/parse";
 
 /** Fields that a file saved from an API response has, and that must not be sent back. */
 const generatedFields = ["CreateIndex", "ModifyIndex", "RaftIndex", "Hash"];

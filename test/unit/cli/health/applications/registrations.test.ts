@@ -1,6 +1,7 @@
 import type { V1Pod } from "@kubernetes/client-node";
 import { deepEqual, match } from "assert/strict";
 import type { Instance } from "../../../../../cli/health/applications/catalog";
+import { findMissingServices } from "../../../../../cli/health/applications/missing-services";
 import { findWrongRegistrations } from "../../../../../cli/health/applications/registrations";
 import { tokenEnvironment } from "../../../../../components/kubernetes/apps/app-access";
 import { buildLabels } from "../../../../../lib/kubernetes/labels";
@@ -93,5 +94,36 @@ describe("findWrongRegistrations", () => {
 
     deepEqual(find([], ...pods), []);
     match(find([buildInstance("billing", first)], ...pods).join(), /^the pod shop\/billing-2 is ready/);
+  });
+});
+
+describe("findMissingServices, for a team's entry", () => {
+  function findInTeam(preset: "spring" | undefined, ...instances: Instance[]): string[] {
+    const pods = Object.entries({ cart: first, list: second }).map(([name, ip]) => {
+      const pod = buildPod("shop", ip, { kind: "StatefulSet" });
+      const ownerReferences = [{ apiVersion: "apps/v1", kind: "StatefulSet", name, uid: name, controller: true }];
+      return { ...pod, metadata: { name, namespace: "shop", ownerReferences } };
+    });
+    const faults = findMissingServices({
+      stackName: "prod",
+      consulNamespace: "consul",
+      apps: [{ name: "shop", namespace: "shop", services: ["shop-*"], preset, drainSeconds: 10 }],
+      followed: [],
+      injected: [],
+      instances: [buildInstance("shop-cart", first), ...instances],
+      pods: [agent, ...pods],
+    });
+    return faults.map(({ message }) => message.replace(/:.*/, ""));
+  }
+  const missing = ["a workload of the application shop has no passing instance in the pod shop/list"];
+
+  it("names a workload whose instances fail, although another service of the team passes", () => {
+    deepEqual(findInTeam(undefined, buildInstance("shop-list", second)), []);
+    deepEqual(findInTeam(undefined, buildInstance("shop-list", second, { isPassing: false })), missing);
+  });
+
+  it("names a workload without an instance only if the entry has a preset", () => {
+    deepEqual(findInTeam("spring"), missing);
+    deepEqual(findInTeam(undefined), []);
   });
 });

@@ -159,9 +159,43 @@ describe("settings for applications, backups and monitoring", () => {
       /services\[0\]: .*must be a service name or a prefix ending in/,
     ],
     [
-      "a preset for a service prefix",
-      { apps: [{ ...app, preset: "spring", services: ["orders", "orders-*"] }] },
-      /apps\[0\]\.services\[1\]: "orders-\*" - must be an exact name with `preset`/,
+      "a preset for a prefix that Spring turns into that of a reserved name",
+      { apps: [{ ...app, preset: "spring", services: ["consul_*"] }] },
+      /services\[0\]: .*reserved service consul-\*/,
+    ],
+    [
+      "a preset for logins that may register nothing",
+      {
+        logins: {
+          apiServer: "https://10.0.0.1:6443",
+          namespaces: [{ namespace: "shop", preset: "spring", services: [] }],
+        },
+      },
+      /namespaces\[0\]\.services: .*must list a service with `preset`/,
+    ],
+    [
+      "an API server with an impossible port",
+      { logins: { apiServer: "https://10.0.0.1:66443", namespaces: [] } },
+      /logins\.apiServer: .*must be the URL/,
+    ],
+    [
+      "a wildcard for all keys",
+      { apps: [{ ...app, kv: { read: ["*"] } }] },
+      /kv\.read\[0\]: "\*" - must be a KV prefix/,
+    ],
+    ["a wildcard inside a KV prefix", { apps: [{ ...app, kv: { read: ["config/*/data"] } }] }, /no wildcard/],
+    ["a list inside a KV prefix", { apps: [{ ...app, kv: { write: ["config/{a,b}/"] } }] }, /no wildcard, list/],
+    ["a variable in a KV prefix", { apps: [{ ...app, kv: { read: ["config/${name}/"] } }] }, /or variable/],
+    ["a wildcard that covers the reserved keys", { apps: [{ ...app, kv: { write: ["consul*"] } }] }, /reserved prefix/],
+    [
+      "a policy that does not parse, by its entry and its line",
+      { apps: [app, { name: "b", policy: 'acl = "read"\nkey "a" { policy = write }' }] },
+      /apps\[1\]\.policy: .* - must be Consul ACL rules in HCL or JSON: line 2/,
+    ],
+    [
+      "a policy that repeats a field, as Consul 1.20 does",
+      { apps: [{ ...app, policy: 'acl = "read"\nacl = "write"' }] },
+      /line 2: acl is set twice\. Keep one/,
     ],
     [
       "a preset for an application named consul",

@@ -1,9 +1,9 @@
-// Parses the HCL, JSON and YAML files that declare config entries, prepared queries and external services.
+// Parses the HCL, JSON and YAML files that declare config entries, prepared queries, external services and ACL rules.
 
 import { randomUUID } from "crypto";
 import { visit } from "yaml";
-import { Literal } from "../../consul/kinds/fields";
-import { isObject, Json } from "../../consul/kinds/model";
+import { Literal } from "./fields";
+import { isObject, Json } from "./model";
 import { isNestedTooDeeply, maxNesting, nestingError } from "../../util/nesting";
 import { parseYamlDocuments } from "../../util/yaml";
 
@@ -85,7 +85,7 @@ function checkRepeatedFields(text: string, isHcl: boolean): void {
 
     const field = word.replace(/^"|"$/g, "");
     if (scopes.at(-1)?.has(field)) {
-      const hint = isHcl ? "An HCL file holds one entry" : "Keep one";
+      const hint = isHcl && /^kind$|^name$/i.test(field) ? "An HCL file holds one entry" : "Keep one";
       throw new Error(`line ${lineAt(text, index)}: ${field} is set twice. ${hint}`);
     }
     scopes.at(-1)?.add(field);

@@ -1,0 +1,135 @@
+// Reads the ACL rules that a user wrote. Consul ignores a rule that it does not know, and checks the others only when a
+// policy is written (docs/contributing/assumptions/consul.md).
+
+import { isObject } from "../kinds/model";
+import { parseObjects } from "../kinds/parse";
+
+/** Such as `key_prefix "config/" { policy = "read" }`, or `operator = "read"`, which has no name. */
+export interface Rule {
+  readonly resource: string;
+  readonly name?: string;
+  readonly fields: Readonly<Record<string, unknown>>;
+}
+
+const unnamedResources = ["acl", "keyring", "mesh", "operator", "peering"];
+const namedResources = ["agent", "event", "key", "node", "query", "service", "session"].flatMap((resource) => [
+  resource,
+  `${resource}_prefix`,
+]);
+
+/** The HCL parser takes 4 ms for one rule, and many applications may share a policy. */
+const parsedPolicies = new Map<string, Rule[]>([["", []]]);
+
+const isJson = (policy: string): boolean => policy.trim().startsWith("{");
+
+/**
+ * @param policy in HCL or JSON
+ * @throws if its syntax is invalid
+ */
+export function parsePolicy(policy: string): Rule[] {
+  const rules =
+    parsedPolicies.get(policy) ??
+    parseObjects(policy, isJson(policy) ? ".json" : ".hcl")
+      .flatMap((document) => Object.entries(document))
+      .flatMap(([resource, value]) => parseRules(resource.toLowerCase(), value));
+
+  parsedPolicies.set(policy, rules);
+  return rules;
+}
+
+/** HCL turns each block into a list of objects, whereas JSON may have the object itself. */
+function parseRules(resource: string, value: unknown): Rule[] {
+  return [value].flat().flatMap((block): Rule[] => {
+    if (!isObject(block)) return [{ resource, fields: { policy: toLowerCase(block) } }];
+
+    return Object.entries(block).flatMap(([name, bodies]) =>
+      [bodies].flat().map((body) => ({ resource, name, fields: parseFields(body) })),
+    );
+  });
+}
+
+function parseFields(body: unknown): Rule["fields"] {
+  const fields = Object.entries(isObject(body) ? body : {});
+  return Object.fromEntries(fields.map(([field, value]) => [field.toLowerCase(), toLowerCase(value)]));
+}
+
+function toLowerCase(value: unknown): unknown {
+  return typeof value === "string" ? value.toLowerCase() : value;
+}
+
+/** Why Consul would reject a policy, or ignore a part of it. Undefined if neither. */
+export function validatePolicy(policy: string): string | undefined {
+  try {
+    return parsePolicy(policy)
+      .map(validateRule)
+      .find((error) => error !== undefined);
+  } catch (error) {
+    return `must be Consul ACL rules in HCL or JSON: ${(error as Error).message}`;
+  }
+}
+
+function validateRule({ resource, name, fields }: Rule): string | undefined {
+  if (unnamedResources.includes(resource)) {
+    return name === undefined
+      ? validateFields(resource, resource, fields)
+      : `write ${resource} as \`${resource} = "read"\``;
+  }
+  if (!namedResources.includes(resource)) {
+    const known = [...namedResources, ...unnamedResources].sort().join(", ");
+    return `Consul has no rule ${JSON.stringify(resource)}. Use one of ${known}`;
+  }
+  if (name === undefined || fields.policy === undefined) {
+    return `write each ${resource} rule as \`${resource} "NAME" { policy = "read" }\``;
+  }
+
+  const rule = `${resource} ${JSON.stringify(name)}`;
+  const mistake = findNameMistake(resource, name);
+  return mistake === undefined ? validateFields(rule, resource, fields) : `${rule} ${mistake}`;
+}
+
+function findNameMistake(resource: string, name: string): string | undefined {
+  const kind = resource.replace(/_prefix$/, "");
+  const usePrefix = `Use ${kind}_prefix ${JSON.stringify(name.replace(/(\*|\$\{).*/s, ""))}`;
+  const isExact = resource === kind;
+
+  if (/\*|\$\{/.test(name)) return `is taken literally: Consul expands no wildcard or variable. ${usePrefix}`;
+  if (kind === "key" && name.startsWith("/")) return "matches no key. Remove the leading slash";
+  if (isExact && (name === "" || name.endsWith("/"))) return `matches only that exact name. ${usePrefix}`;
+  return undefined;
+}
+
+function validateFields(rule: string, resource: string, fields: Rule["fields"]): string | undefined {
+  const known = resource.startsWith("service") ? ["policy", "intentions"] : ["policy"];
+  const levels = ["read", "write", "deny", ...(/^key(_prefix)?$/.test(resource) ? ["list"] : [])];
+
+  for (const [field, value] of Object.entries(fields)) {
+    if (!known.includes(field)) return `${rule} has no field ${JSON.stringify(field)}. Use ${known.join(" or ")}`;
+    if (!levels.includes(value as string)) return `the ${field} of ${rule} must be one of ${levels.join(", ")}`;
+  }
+  return undefined;
+}
+
+/** Returns a valid policy as HCL, which can be appended to other rules. */
+export function formatPolicy(policy: string): string {
+  return isJson(policy) ? parsePolicy(policy).map(formatRule).join("\n") : policy.trim();
+}
+
+function formatRule({ resource, name, fields }: Rule): string {
+  if (name === undefined) return `${resource} = ${JSON.stringify(fields.policy)}`;
+
+  const body = Object.entries(fields).map(([field, value]) => `${field} = ${JSON.stringify(value)}`);
+  return `${resource} ${JSON.stringify(name)} { ${body.join(", ")} }`;
+}
+
+/** If rules have the same prefix, Consul takes the first of these. */
+const precedence: readonly unknown[] = ["deny", "write", "list", "read"];
+
+/** The prefix rule that Consul applies to a name. */
+export function findPrefixRule(rules: readonly Rule[], kind: "key" | "service", name: string): Rule | undefined {
+  const length = (rule: Rule): number => rule.name?.length ?? 0;
+  const rank = (rule: Rule): number => precedence.indexOf(rule.fields.policy);
+
+  return rules
+    .filter((rule) => rule.resource === `${kind}_prefix` && name.startsWith(rule.name ?? ""))
+    .sort((a, b) => length(b) - length(a) || rank(a) - rank(b))[0];
+}

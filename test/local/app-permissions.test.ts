@@ -1,0 +1,159 @@
+// What the entries of `apps` and `logins` allow on a real server, from the settings as a user writes them.
+
+import { deepEqual, equal, match, throws } from "assert/strict";
+import { stackConfig } from "../../cli/project/stack-file";
+import { buildAppRules, listAppServices } from "../../lib/consul/acl/applications";
+import { buildLoginObjects } from "../../lib/consul/acl/logins";
+import { readSettings } from "../../settings/load";
+import { useCluster } from "../support/local/cluster";
+import { applyToJson, Change } from "../support/program/setting-changes";
+
+function parse(change: Change) {
+  const config = stackConfig("prod");
+  applyToJson(config, change);
+  return readSettings(config);
+}
+
+function buildRules(entry: object): string[] {
+  const { apps = [] } = parse({ apps: [{ name: "orders", namespace: "shop", ...entry }] });
+  return apps.map((app) => buildAppRules({ ...app, services: listAppServices(app) }).join("\n"));
+}
+
+describe("the permissions of an entry, on a real server", function () {
+  this.timeout("2m");
+  const cluster = useCluster({ servers: 1, agents: 1 });
+  let policyCount = 0;
+
+  async function createToken(policies: readonly string[]): Promise<string> {
+    const api = cluster.api("server-1");
+    const create = (Rules: string) => api.put<{ ID: string }>("acl/policy", { Name: `test-${policyCount++}`, Rules });
+    const Policies = (await Promise.all(policies.map(create))).map(({ ID }) => ({ ID }));
+    return (await api.put<{ SecretID: string }>("acl/token", { Policies })).SecretID;
+  }
+
+  /** @param requests such as `write key config/orders/data` @returns those that Consul allows */
+  async function filterAllowed(policies: readonly string[], requests: readonly string[]): Promise<string[]> {
+    const checks = requests
+      .map((request) => request.split(" "))
+      .map(([Access, Resource, Segment]) => ({ Access, Resource, Segment }));
+    const api = cluster.api("server-1", await createToken(policies));
+    const decisions = await api.request<{ Allow: boolean }[]>("POST", "internal/acl/authorize", JSON.stringify(checks));
+    return requests.filter((_, index) => decisions[index]?.Allow);
+  }
+
+  const writesConfig = 'key_prefix "config/" { policy = "write" }';
+  const cases: Readonly<Record<string, { entry: object; allowed: string[]; denied: string[] }>> = {
+    "KV prefixes that end in *": {
+      entry: { kv: { read: ["config/orders/*"], write: ["state/orders/**"] } },
+      allowed: ["read key config/orders/data", "write key state/orders/a/b"],
+      denied: ["write key config/orders/data", "read key config/orders-api/data"],
+    },
+    "the preset, and a policy that writes a shorter prefix": {
+      entry: { preset: "spring", policy: writesConfig },
+      allowed: ["config/orders/data", "config/orders,prod/data", "config/orders.yml", "config/application/data"].map(
+        (key) => `write key ${key}`,
+      ),
+      denied: ["read key state/a"],
+    },
+    "the preset, and a policy that writes all but the service's configuration": {
+      entry: { preset: "spring", policy: `${writesConfig}\nkey_prefix "config/ord" { policy = "deny" }` },
+      allowed: ["read key config/orders/data", "write key config/application/data"],
+      denied: ["write key config/orders/data", "read key config/ordinal"],
+    },
+    "kv.read, and a policy that lists a shorter prefix": {
+      entry: { kv: { read: ["config/orders/"] }, policy: 'key_prefix "" { policy = "list" }' },
+      allowed: ["list key config/orders/"],
+      denied: ["write key config/orders/data"],
+    },
+    "services, and a policy that writes all intentions": {
+      entry: { services: ["orders", "cart-*"], policy: 'service_prefix "" { policy = "read" intentions = "write" }' },
+      allowed: ["write intention orders", "write intention cart-a", "write service orders"],
+      denied: ["write service billing"],
+    },
+    "a policy in JSON": {
+      entry: {
+        preset: "spring",
+        policy: JSON.stringify(
+          { key_prefix: { "config/": { policy: "write" } }, key: { '配置 "a"': { policy: "read" } }, operator: "read" },
+          null,
+          2,
+        ),
+      },
+      allowed: ["write key config/orders/data", "read operator", "write service orders"],
+      denied: ["write operator"],
+    },
+    "a policy in JSON with lists, as HCL converts to": {
+      entry: {
+        policy: JSON.stringify({
+          service: [{ a: [{ Policy: "write", intentions: "write" }] }, { b: [{ policy: "write" }] }],
+        }),
+      },
+      allowed: ["write intention a", "write service b"],
+      denied: ["write intention b"],
+    },
+    "a team's prefix with the preset": {
+      entry: { name: "shop", preset: "spring", services: ["shop-*"] },
+      allowed: [
+        ...["shop-cart", "shop-cart-management"].map((service) => `write service ${service}`),
+        ...["shop-cart/data", "shop-cart,prod/data", "shop-cart.yml", "application,prod/data"].map(
+          (key) => `read key config/${key}`,
+        ),
+      ],
+      denied: [
+        "write service pay-ledger",
+        "write service shopping",
+        "read key config/pay-ledger/data",
+        "read key config/shopping/data",
+        "write key config/shop-cart/data",
+      ],
+    },
+  };
+
+  for (const [name, { entry, allowed, denied }] of Object.entries(cases)) {
+    it(`are what was meant for ${name}`, async () => {
+      deepEqual(await filterAllowed(buildRules(entry), [...allowed, ...denied]), allowed);
+    });
+  }
+
+  it("add up for a service account that two entries of logins match", async () => {
+    const { logins } = parse({
+      "logins.namespaces": [
+        { namespace: "shop", kv: { read: ["state/shared/"], write: ["config/"] } },
+        { namespace: "shop", serviceAccounts: ["orders"], preset: "spring", kv: { write: ["state/"] } },
+      ],
+    });
+    const reviewer = { apiServer: "", caCertificate: "", token: "" };
+    const policies = buildLoginObjects({ project: "consul", stack: "prod" }, logins?.namespaces ?? [], reviewer)
+      .filter(({ file }) => file.startsWith("policy."))
+      .map(({ content }) => (JSON.parse(content) as { Rules: string }).Rules);
+    const requests = ["write key config/orders/data", "write key state/shared/a"];
+
+    deepEqual(await filterAllowed(policies, requests), requests);
+    deepEqual(await filterAllowed(policies.slice(0, 1), requests), ["write key config/orders/data"]);
+  });
+
+  // Each of these is meant to allow reading config/a.
+  const ineffective = {
+    'kv_prefix "config/" { policy = "read" }': /no rule "kv_prefix"\. Use one of .*key_prefix/,
+    'key_prefix "config/*" { policy = "read" }': /no wildcard or variable\. Use key_prefix "config\/"/,
+    'key_prefix "/config/" { policy = "read" }': /Remove the leading slash/,
+    'key "config/" { policy = "read" }': /only that exact name\. Use key_prefix "config\/"/,
+    'key "" { policy = "read" }': /only that exact name\. Use key_prefix ""/,
+    'namespace "default" { key_prefix "" { policy = "read" } }': /no rule "namespace"/,
+    'key_prefix "config/" { policy = "readonly" }': /must be one of read, write, deny, list/,
+    'key_prefix "config/" { access = "read" }': /write each key_prefix rule as/,
+    'key_prefix "config/" { policy = "read"': /must be Consul ACL rules in HCL or JSON/,
+    '{"Name": "a", "Rules": "key_prefix \\"\\" { policy = \\"read\\" }"}': /no rule "name"/,
+  };
+
+  for (const [policy, error] of Object.entries(ineffective)) {
+    it(`exclude ${policy}, which Consul rejects or ignores`, async () => {
+      await filterAllowed([policy], ["read key config/a"]).then(
+        (allowed) => equal(allowed.length, 0),
+        (failure: Error) => match(failure.message, /Failed to parse ACL rules|Invalid key_prefix policy/),
+      );
+
+      throws(() => buildRules({ policy }), error);
+    });
+  }
+});
