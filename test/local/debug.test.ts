@@ -2,8 +2,7 @@ import { deepEqual, equal, match, ok } from "assert/strict";
 import { execFileSync, spawn } from "child_process";
 import { randomUUID } from "crypto";
 import { once } from "events";
-import { appendFileSync, existsSync, readdirSync, readFileSync, rmSync, statSync } from "fs";
-import { tmpdir } from "os";
+import { appendFileSync, existsSync, readFileSync, rmSync, statSync } from "fs";
 import { join } from "path";
 import { createDebugCommand } from "../../cli/commands/debug/command";
 import { createStatusCommand } from "../../cli/commands/status/command";
@@ -28,8 +27,6 @@ describe("npm run debug against a local cluster", function () {
     );
     return { code, stdout, stderr };
   }
-
-  const listStagingDirectories = () => readdirSync(tmpdir()).filter((name) => name.startsWith("consul-debug-"));
 
   it("has the same status as `status --json`", async () => {
     const file = join(directory, "status.tar.gz");
@@ -99,7 +96,6 @@ describe("npm run debug against a local cluster", function () {
     ok((text.match(/planted "\[secret\]"/g) ?? []).length >= secrets.length);
     for (const id of ids) ok(text.includes(id), "a node ID was redacted as a secret");
     match(text, /== operator\/raft\/configuration\n\{.*"Servers":/);
-    deepEqual(listStagingDirectories(), []);
   });
 
   it("collects from the remaining servers if one is down, and lists it as missing", async () => {
@@ -130,7 +126,6 @@ describe("npm run debug against a local cluster", function () {
 
     equal(status, 130);
     ok(!existsSync(file) && !existsSync(`${file}.partial`));
-    deepEqual(listStagingDirectories(), []);
   });
 
   it("exits with 2 if no cluster is running", async () => {

@@ -1,7 +1,8 @@
-import { execFileSync } from "child_process";
-import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from "fs";
-import { tmpdir } from "os";
-import { basename, dirname, join, resolve } from "path";
+import { existsSync, renameSync, rmSync, writeFileSync } from "fs";
+import { basename, resolve } from "path";
+import { buffer } from "stream/consumers";
+import { pack } from "tar-stream";
+import { gzipSync } from "zlib";
 import { formatCompactTimestamp } from "../../../lib/util/timestamp";
 import { Deployment, openServersDeployment } from "../../deployment/deployment";
 import { showProgress } from "../../framework/output";
@@ -34,7 +35,7 @@ export async function createBundle(deployment: Deployment, output: string | unde
   const unredacted = new Map([...collected.files, [indexFile, formatIndex(deployment.name, collected, now)]]);
   const files = redact(unredacted, [deployment, serversDeployment].flatMap(listKnownSecrets));
 
-  writeArchive(file, files);
+  await writeArchive(file, files);
   return { file, index: files.get(indexFile) ?? "" };
 }
 
@@ -49,31 +50,19 @@ function formatIndex(stackName: string, { files, missing }: DebugBundle, now: Da
   return `${lines.join("\n")}\n`;
 }
 
-/** Writes a .tar.gz atomically. Temporary files are removed even if the process exits midway. */
-function writeArchive(file: string, files: ReadonlyMap<string, string>): void {
+/** Writes a .tar.gz atomically. */
+async function writeArchive(file: string, files: ReadonlyMap<string, string>): Promise<void> {
   const topFolder = basename(file).replace(/\.tar\.gz$|\.tgz$/, "");
-  const staging = mkdtempSync(join(tmpdir(), "consul-debug-"));
+  const archive = pack();
+  for (const [path, text] of files) archive.entry({ name: `${topFolder}/${path}` }, text);
+  archive.finalize();
+  const bytes = gzipSync(await buffer(archive as AsyncIterable<Buffer>));
+
   const partialFile = `${file}.partial`;
-
-  const cleanUp = () => {
-    rmSync(staging, { recursive: true, force: true });
-    rmSync(partialFile, { force: true });
-  };
-  process.once("exit", cleanUp);
-
   try {
-    for (const [path, text] of files) {
-      const target = join(staging, topFolder, path);
-      mkdirSync(dirname(target), { recursive: true });
-      writeFileSync(target, text);
-    }
-
-    // Create the file first, so that tar keeps the restrictive mode.
-    writeFileSync(partialFile, "", { mode: 0o600 });
-    execFileSync("tar", ["-czf", partialFile, "-C", staging, topFolder], { stdio: ["ignore", "ignore", "pipe"] });
+    writeFileSync(partialFile, bytes, { mode: 0o600 });
     renameSync(partialFile, file);
   } finally {
-    cleanUp();
-    process.off("exit", cleanUp);
+    rmSync(partialFile, { force: true });
   }
 }
