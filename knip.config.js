@@ -12,7 +12,6 @@ module.exports = {
     "stacks/outputs.ts",
     "stacks/component/index.ts",
     "lib/controller/runtime/main.ts",
-    "lib/kubernetes/load-client.js",
     "plugin/index.js",
     "policy/index.ts",
     "hack/{run.js,main.ts,verify-snapshots.ts,matrix/run-cell.ts}",

@@ -23,12 +23,12 @@ function isInstalled(directory = root, omit = "") {
   }
 }
 
-/** Exits if Node is too old. */
+/** Exits if Node cannot load an ES module with require(). */
 function needNode() {
   const [major, minor] = process.versions.node.split(".").map(Number);
-  const isSupported = major > 20 || (major === 20 && minor >= 19);
+  const isSupported = major > 22 || (major === 22 && minor >= 12) || (major === 20 && minor >= 19);
   if (!isSupported) {
-    console.error(`Node ${process.versions.node} is too old: install Node >= 20.19`);
+    console.error(`Node ${process.versions.node} is not supported: install Node 24, 22.12 or later, or 20.19`);
     process.exit(1);
   }
 }

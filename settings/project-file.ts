@@ -1,7 +1,7 @@
 import { existsSync, readFileSync } from "fs";
 import { basename, extname, join } from "path";
 import { Document } from "yaml";
-import { decodeText } from "../lib/contents/folder/text";
+import { decodeText, toUnixLineEndings } from "../lib/util/text";
 import { parseYamlDocuments } from "../lib/util/yaml";
 
 /** In the order in which Pulumi tries them. A project's stack files have the same extension. */
@@ -44,10 +44,9 @@ export function readPulumiFile(file: string): {
 }
 
 export function parsePulumiDocuments(file: string): Document.Parsed[] {
-  // Pulumi reads a lone CR as a line break, and the YAML library does not.
-  const text = decodeText(readFileSync(file))?.replace(/\r\n?/g, "\n");
+  const text = toUnixLineEndings(decodeText(readFileSync(file)));
   try {
-    return parseYamlDocuments(text ?? "", { merge: true });
+    return parseYamlDocuments(text, { merge: true });
   } catch (cause) {
     throw new Error(`${basename(file)}: ${(cause as Error).message}`, { cause });
   }

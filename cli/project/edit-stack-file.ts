@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, readFileSync, realpathSync, renameSync, statSync
 import { dirname, join } from "path";
 import { isDeepStrictEqual } from "util";
 import { parse } from "yaml";
-import { detectEncoding } from "./go-yaml";
+import { decodeValidText } from "../../lib/util/text";
 import { projectDir } from "./paths";
 import { getStackFileName, readProject, resolvePulumiFile } from "./stack-file";
 import { editYaml, formatInline, Path } from "./yaml-edit";
@@ -24,7 +24,7 @@ export function formatEdit({ path, value }: Edit): string {
 }
 
 /**
- * Applies edits to a stack file, all or none. Comments, layout, line endings and the encoding are kept.
+ * Applies edits to a stack file, all or none. Comments, layout and CRLF are kept. The result is UTF-8.
  * @throws with the edits to make manually, if an edit would have another effect as well, for example through a YAML anchor
  */
 export function editStackFile(stack: string, edits: readonly Edit[], directory = projectDir): void {
@@ -32,13 +32,9 @@ export function editStackFile(stack: string, edits: readonly Edit[], directory =
   const file = join(directory, fileName);
   // The npm package runs the local cluster from a bundled stack file until the project has its own.
   const source = realpathSync(resolvePulumiFile(directory, fileName));
-  const original = readFileSync(source);
-
-  const originalText = new TextDecoder(detectEncoding(original), { fatal: true }).decode(original);
-  const hasOnlyCr = originalText.includes("\r") && !originalText.includes("\n");
 
   // Pulumi reads a lone CR as a line break, and the YAML library does not.
-  let text = originalText.replace(/\r(?!\n)/g, "\n");
+  let text = decodeValidText(readFileSync(source)).replace(/\r(?!\n)/g, "\n");
   for (const edit of edits) {
     try {
       if (fileName.endsWith(".json")) throw new Error("only stack files in YAML can be edited");
@@ -50,12 +46,10 @@ export function editStackFile(stack: string, edits: readonly Edit[], directory =
     }
   }
 
-  if (hasOnlyCr) text = text.replaceAll("\n", "\r");
-
   const destination = existsSync(file) ? source : file;
   const temporary = `${destination}.${process.pid}.tmp`;
   mkdirSync(dirname(destination), { recursive: true });
-  writeFileSync(temporary, encodeLike(original, text), { mode: statSync(source).mode });
+  writeFileSync(temporary, text, { mode: statSync(source).mode });
   renameSync(temporary, destination);
 }
 
@@ -107,13 +101,4 @@ function setIn(tree: unknown, [key, ...rest]: Path, value: unknown): unknown {
     return [...items.slice(0, index), ...(child === undefined ? [] : [child]), ...items.slice(index + 1)];
   }
   return Object.fromEntries(Object.entries({ ...(tree as Tree), [key]: child }).filter(([, v]) => v !== undefined));
-}
-
-/** Encodes text with the encoding and the byte-order mark of another file's contents. */
-function encodeLike(original: Buffer, text: string): Buffer {
-  const encoding = detectEncoding(original);
-  if (encoding === "utf-8") return Buffer.from(original.toString().startsWith("\ufeff") ? `\ufeff${text}` : text);
-
-  const littleEndian = Buffer.from(`\ufeff${text}`, "utf16le");
-  return encoding === "utf-16le" ? littleEndian : littleEndian.swap16();
 }

@@ -1,5 +1,6 @@
 import { Document, LineCounter, Scalar, ScalarTag, visit } from "yaml";
 import { isNestedTooDeeply, nestingError } from "../../lib/util/nesting";
+import { decodeValidText, toUnixLineEndings } from "../../lib/util/text";
 import { parseYamlDocuments } from "../../lib/util/yaml";
 
 // Parses YAML the way the Pulumi CLI does, which uses Go's gopkg.in/yaml.v3. The rules and their sources are in
@@ -50,7 +51,7 @@ const escapedSlash = /^([^\\]|\\[^/])*\\\//;
  */
 export function parseGoYaml(bytes: Uint8Array): YamlValue {
   const lineCounter = new LineCounter();
-  const [document] = parseYamlDocuments(decodeText(bytes), {
+  const [document] = parseYamlDocuments(readText(bytes), {
     lineCounter,
     schema: "failsafe",
     merge: true,
@@ -105,17 +106,8 @@ function rejectYaml12Syntax(document: Document.Parsed, lineCounter: LineCounter)
  * Decodes a file and normalizes its line endings.
  * @throws if the encoding is invalid or the text contains an unsupported character
  */
-function decodeText(bytes: Uint8Array): string {
-  const encoding = detectEncoding(bytes);
-
-  let text: string;
-  try {
-    text = new TextDecoder(encoding, { fatal: true }).decode(bytes);
-  } catch {
-    const validPrefix = Buffer.from(bytes).subarray(0, findFirstInvalidByte(bytes));
-    const line = validPrefix.toString("latin1").split("\n").length;
-    throw new Error(`line ${line} is not valid ${encoding.toUpperCase()}: save the file as UTF-8`);
-  }
+function readText(bytes: Uint8Array): string {
+  const text = toUnixLineEndings(decodeValidText(bytes));
 
   const match = unsupportedCharacter.exec(text);
   if (match) {
@@ -124,19 +116,7 @@ function decodeText(bytes: Uint8Array): string {
     throw new Error(`line ${line} contains the unsupported character U+${codePoint}: remove it`);
   }
 
-  return text.replace(/\r\n?/g, "\n");
-}
-
-/** Detects UTF-16 by its byte order mark. */
-export function detectEncoding([first, second]: Uint8Array): string {
-  if (first === 0xff && second === 0xfe) return "utf-16le";
-  if (first === 0xfe && second === 0xff) return "utf-16be";
-  return "utf-8";
-}
-
-function findFirstInvalidByte(bytes: Uint8Array): number {
-  const [validText = ""] = new TextDecoder().decode(bytes).split("\ufffd");
-  return Buffer.byteLength(validText);
+  return text;
 }
 
 /** Parses an unquoted scalar that starts like a number. Returns it unchanged if it is not a number or timestamp. */

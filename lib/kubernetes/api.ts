@@ -11,8 +11,6 @@ import { getPluginCredential } from "./credential-plugin";
 import { ConnectOptions, findActiveContext, KubeconfigDocument, readDocuments } from "./kubeconfig";
 import { nameTlsError } from "./tls-error";
 
-const loadClient = require("./load-client") as () => Promise<typeof import("@kubernetes/client-node")>;
-
 export interface ApiResponse {
   readonly body: string;
   /** The API server's clock, in milliseconds since the epoch. */
@@ -115,7 +113,7 @@ export async function loadEndpoint({ kubeconfig, context }: ConnectOptions): Pro
 /** @param kubeconfig the contents or the path of a kubeconfig. Defaults to the files that kubectl reads. */
 async function loadKubeconfig(kubeconfig: string | undefined): Promise<KubeConfig> {
   // Loading the library takes about a second, which previews and stacks without agents do not need to spend.
-  const { KubeConfig } = await loadClient();
+  const { KubeConfig } = await import("@kubernetes/client-node");
 
   // The first definition of a name wins, as in kubectl. The library's own merge rejects duplicates.
   const merged = new KubeConfig();

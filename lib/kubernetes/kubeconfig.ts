@@ -3,6 +3,7 @@ import { existsSync, readFileSync } from "fs";
 import { homedir } from "os";
 import { delimiter, dirname, join, resolve } from "path";
 import { parseAllDocuments, Schema } from "yaml";
+import { decodeText, toUnixLineEndings } from "../util/text";
 
 interface ClusterEntry {
   readonly server?: string;
@@ -160,17 +161,10 @@ export function readDocuments(kubeconfig: string | undefined): KubeconfigDocumen
 
   const files = path === undefined ? listDefaultKubeconfigs() : [path];
   return files.map((file) => ({
-    ...parseDocument(readText(file)),
+    ...parseDocument(toUnixLineEndings(decodeText(readFileSync(file)))),
     file: resolve(file),
     directory: resolve(dirname(file)),
   }));
-}
-
-/** Windows PowerShell redirects output as UTF-16. kubectl accepts that, and any line ending. */
-function readText(file: string): string {
-  const bytes = readFileSync(file);
-  if (bytes[0] === 0xfe) bytes.swap16();
-  return new TextDecoder(bytes[0] === 0xff ? "utf-16le" : "utf-8").decode(bytes).replace(/\r\n?/g, "\n");
 }
 
 /** kubectl takes only these from YAML 1.1. The rest would turn text such as `e2` or `2026-10-01` into a number or a date. */

@@ -596,7 +596,7 @@ describe("contents, through npm start and npm run contents", () => {
 
   describe("validation", () => {
     const invalid: [string, string | Buffer, RegExp][] = [
-      ["kv/gbk", Buffer.from("d0a1cab1", "hex"), /kv\/gbk: it looks like GBK/],
+      ["kv/gbk", Buffer.from("c5e4d6c3", "hex"), /kv\/gbk: line 1 is not valid UTF-8/],
       ["kv/merged", "<<<<<<< HEAD\n5\n=======\n6\n>>>>>>> main\n", /line 1 is a merge conflict marker/],
       ["kv/ a", "", /starts or ends with a space/],
       ["kv/a%20", "", /starts or ends with a space/],

@@ -37,7 +37,6 @@ const corrections: readonly RegExp[] = [
 ];
 
 interface Manifest {
-  readonly engines: { readonly node: string };
   readonly scripts: Readonly<Record<string, string>>;
   readonly bin?: Readonly<Record<string, string>>;
   readonly exports?: Readonly<Record<string, unknown>>;
@@ -69,24 +68,6 @@ function listOutputs(directory: string): string[] {
     return Object.entries(outputs).flatMap(([name, { secret, value }]) =>
       listKeyPaths(value, `${stack} ${secret ? "secret" : "plain"} ${name}`),
     );
-  });
-}
-
-/** Lists the versions from 20.0 to 30.30 that an `engines` range such as `^20.19 || >=22.12` allows. */
-function listNodeVersions(directory: string): string[] {
-  const alternatives = readManifest(directory).engines.node.split(" || ");
-
-  return alternatives.flatMap((range) => {
-    const [, operator, firstMajor, firstMinor = 0] = /^(\^|>=)(\d+)(?:\.(\d+))?$/.exec(range) ?? [];
-    ok(operator, `cannot read the range ${range}`);
-
-    const versions: string[] = [];
-    const lastMajor = operator === "^" ? Number(firstMajor) : 30;
-    for (let major = Number(firstMajor); major <= lastMajor; major++) {
-      const from = major === Number(firstMajor) ? Number(firstMinor) : 0;
-      for (let minor = from; minor <= 30; minor++) versions.push(`${major}.${minor}`);
-    }
-    return versions;
   });
 }
 
@@ -135,7 +116,6 @@ describe("the public surface", () => {
       it("keeps its JSON fields", () => assertKept(released.jsonFields, current.jsonFields));
       it("keeps its outputs", () => assertKept(listOutputs(directory), listOutputs(programDir)));
       it("keeps its tasks", () => assertKept(listTasks(directory), listTasks(programDir)));
-      it("keeps its Node versions", () => assertKept(listNodeVersions(directory), listNodeVersions(programDir)));
 
       it("keeps its exports", () => {
         assertKept(released.exports, current.exports);

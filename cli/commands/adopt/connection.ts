@@ -1,7 +1,7 @@
 import { createPrivateKey, X509Certificate } from "crypto";
 import { readdirSync, readFileSync, statSync } from "fs";
 import { join } from "path";
-import { decodeText } from "../../../lib/contents/folder/text";
+import { decodeText, toUnixLineEndings } from "../../../lib/util/text";
 import { UsageError } from "../../framework/command";
 import type { ApiEndpoint } from "./http-client";
 
@@ -197,8 +197,8 @@ function readKeyPair(certPath: string | undefined, keyPath: string | undefined):
 }
 
 function readUserFile(path: string, description: string): string {
-  const text = describeFileErrors(path, description, () => decodeText(readFileSync(path)));
-  if (text === undefined) throw new UsageError(`the ${description} ${path} is binary: expected text, such as PEM`);
+  const text = describeFileErrors(path, description, () => toUnixLineEndings(decodeText(readFileSync(path))));
+  if (text.includes("\0")) throw new UsageError(`the ${description} ${path} is binary: expected text, such as PEM`);
   return text;
 }
 

@@ -10,7 +10,7 @@ import { checkConflictMarkers, checkValueSize, maxValueSize } from "./lint";
 import { decodeFileName, isSystemFile } from "./names";
 import { findCheckCollisions, shareNodeFields } from "./nodes";
 import { readObjects } from "./objects";
-import { decodeText, readValue } from "./text";
+import { decodeFile, readValue } from "./text";
 
 export interface Folder {
   readonly items: readonly FileItem[];
@@ -96,8 +96,8 @@ function readIgnoreFile(directory: string, errors: string[]): string {
 }
 
 function readText(bytes: Buffer): string {
-  const text = decodeText(bytes);
-  if (text === undefined) throw new Error("not a text file");
+  const text = decodeFile(bytes);
+  if (text === undefined) throw new Error("not a text file. Save it as UTF-8");
   checkConflictMarkers(text);
   return text;
 }

@@ -108,7 +108,7 @@ describe("the contents folder", () => {
       "kv/big": Buffer.alloc(512 * 1024 + 1, "x"),
       "kv/most": Buffer.alloc(512 * 1024, "x"),
       "kv/latin": Buffer.from("a: 1\nb: Grüße\n", "latin1"),
-      "kv/utf16": Buffer.from("a: 1\n", "utf16le"),
+      "kv/utf16": Buffer.from("\ufeffa: 1\n", "utf16le").subarray(0, -1),
       "kv/a%FF": "",
       "kv/twice": "1",
       "kv/twice%bytes": "1",
@@ -132,10 +132,10 @@ describe("the contents folder", () => {
       /^orders\.yml: only/,
       /^kv\/a%FF: %FF in the file name is not valid percent-encoded UTF-8; write a literal percent sign as %25$/,
       /^kv\/big: the value has 524289 bytes, and Consul accepts 524288 \(512 KB\)$/,
-      /^kv\/latin: line 2 is not UTF-8.*Save it as UTF-8/,
+      /^kv\/latin: line 2 is not valid UTF-8: save the file as UTF-8, or .* %bytes/,
       /^kv\/link: it is a symbolic link/,
       /^kv\/twice%bytes: kv\/twice also declares twice\. Keep one of the two$/,
-      /^kv\/utf16: it looks like UTF-16 without a byte-order mark/,
+      /^kv\/utf16: line 1 is not valid UTF-8/,
       /^entries\/api\.hcl: MaxInboundConnections: "many" is no number$/,
       /^entries\/api\.hcl: Protocl: Consul has no such field: did you mean Protocol\?$/,
       /^entries\/api\.hcl: Name: required$/,
@@ -202,17 +202,6 @@ describe("the contents folder", () => {
   it("keeps YAML's other unquoted scalars as text", () => {
     addFiles({ "entries/a.yml": "Kind: mesh\nMeta: {a: 007, b: 0x1F, c: True, 1.10: &d 2.50, e: *d}" });
     deepEqual((readValues()["mesh/mesh"] as Json).Meta, { a: "007", b: "0x1F", c: "True", "1.10": "2.50", e: "2.50" });
-  });
-
-  it("rejects GBK that is also valid UTF-8, but not words of other languages", () => {
-    for (const text of ["小时", "да", "café", "25 °C", "5 µs", "Hawaiʻi", "10kΩ", "5μs", "مرحبا", "nơi", "a ÷ b"]) {
-      equal(readKeys({ word: text }).word, text);
-    }
-    // 小时, 状态, 系统 and 模式
-    for (const hex of ["d0a1cab1", "d7b4ccac", "cfb5cdb3", "c4a3cabd"]) {
-      addFiles({ "kv/word": Buffer.concat([Buffer.from("unit: 1"), Buffer.from(hex, "hex")]) });
-      match(readFolder(folder).errors.join(), /looks like GBK/);
-    }
   });
 
   it("warns about a misspelled secret reference", () => {
