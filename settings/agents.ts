@@ -89,7 +89,9 @@ const kubernetesAgents = z.strictObject({
   extraConfig: extraConfig("agent"),
   nodeSecurityGroupId: cloudId("sg", "the security group ID of the Kubernetes nodes")
     .optional()
-    .describe("Alternative to `servers.nodeSecurityGroupId`, which is preferred. Set only one of the two."),
+    .describe(
+      "Security group of this cluster's nodes. Rules are added to that group to allow gossip (8301) from the servers. A stack with ECS servers can set either this or `servers.nodeSecurityGroupId`.",
+    ),
 });
 
 export const agents = z.discriminatedUnion("platform", [kubernetesAgents, localAgents], {

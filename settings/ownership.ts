@@ -29,8 +29,8 @@ const nodeGossipRules: ExternalObject = {
   object: "node-gossip-rules",
   conflict:
     "nodeSecurityGroupId is no longer set, so this update would delete the rules that let the servers reach the agents. " +
-    "First allow TCP and UDP port 8301 from the servers with rules of your own, at a priority other than 1. " +
-    "Then add node-gossip-rules to consul:gate.allowDeletion",
+    "First allow TCP and UDP port 8301 from the servers with rules of your own, at a priority other than 1 or 2, " +
+    "unless no agents remain in that group or another stack opens it. Then add node-gossip-rules to consul:gate.allowDeletion",
 };
 
 const snapshotVolume: ExternalObject = {
@@ -39,6 +39,12 @@ const snapshotVolume: ExternalObject = {
     "consul:backups is no longer set, so this update would delete the volume that holds the snapshots. " +
     "Download those that you need, then add snapshot-volume to consul:gate.allowDeletion",
 };
+
+/**
+ * The priority of the rules that an agent stack adds to the nodes' security group. Its server stack may add the same
+ * ones at priority 1, and ECS stores identical rules only once.
+ */
+export const agentStackRulePriority = 2;
 
 /** The security group of the Kubernetes nodes, which can be set in either consul:servers or consul:agents. */
 export function getNodeSecurityGroupId<Id>({ servers, agents }: NodeGroupSettings<Id>): Id | undefined {

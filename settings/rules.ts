@@ -293,11 +293,9 @@ function validateNodeSecurityGroup({ servers, agents }: ParsedSettings, report: 
   if (agents?.platform !== "kubernetes" || agents.nodeSecurityGroupId === undefined) return;
 
   const path = ["agents", "nodeSecurityGroupId"];
-  if (!servers) {
-    report(path, "not supported in an agents-only stack: set consul:servers.nodeSecurityGroupId in the servers stack");
-  } else if (servers.platform === "kubernetes") {
+  if (servers?.platform === "kubernetes") {
     report(path, "not supported with servers on Kubernetes: server pods have no static IP addresses");
-  } else if (servers.platform === "ecs" && servers.nodeSecurityGroupId !== undefined) {
+  } else if (servers?.platform === "ecs" && servers.nodeSecurityGroupId !== undefined) {
     report(path, "conflicts with consul:servers.nodeSecurityGroupId: set only one of them");
   }
 }

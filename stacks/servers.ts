@@ -1,4 +1,6 @@
 import * as pulumi from "@pulumi/pulumi";
+import { isIPv4 } from "net";
+import { allowGossipFromServers } from "../components/ecs/security-group";
 import { createEcsServers } from "../components/ecs/servers";
 import { checkRoomForRotation } from "../components/ecs/user-data";
 import { createKubernetesServers } from "../components/kubernetes/servers/servers";
@@ -17,6 +19,8 @@ import { getTrustName } from "../lib/update/resource-names";
 import { createAgentTransport } from "../lib/kubernetes/pod-transport";
 import { createServerSend } from "../lib/transport/server-requests";
 import { ExistingServersSettings, ServersSettings } from "../settings";
+import { callsApiFromNodes } from "../settings/api-access";
+import { agentStackRulePriority, getNodeSecurityGroupId } from "../settings/ownership";
 import { listensForPeers } from "../settings/peers";
 import { connectToConsul } from "./contents";
 import { useExistingServers } from "./existing-servers";
@@ -60,8 +64,8 @@ function useServersStack({ settings, scope }: Stack): Omit<Servers, "transport" 
 
   // The other stack exports a new version only after all of its servers run it.
   const ready = pulumi
-    .all([consulVersion, outputs.serverNames])
-    .apply(([serverVersion, serverNames]): pulumi.Resource[] => {
+    .all([consulVersion, outputs.serverNames, outputs.retryJoin])
+    .apply(([serverVersion, serverNames, hosts]): pulumi.Resource[] => {
       if (serverNames.length === 0) {
         throw createRunError(
           `consul:serversStack: ${serversStack} uses existing servers and does not manage them. ` +
@@ -70,7 +74,18 @@ function useServersStack({ settings, scope }: Stack): Omit<Servers, "transport" 
       }
 
       checkServerVersion(serversStack, serverVersion, version);
-      return [];
+
+      const groupId = getNodeSecurityGroupId(settings);
+      if (groupId === undefined) return [];
+      if (!hosts.every((host) => isIPv4(host))) {
+        throw createRunError(
+          `consul:agents.nodeSecurityGroupId: the servers of ${serversStack} are pods, which have no static IP ` +
+            "addresses. Remove the setting",
+        );
+      }
+
+      // Only the other stack knows how many rules there are. Its outputs are also known in a preview.
+      return allowGossipFromServers(scope, groupId, hosts, agentStackRulePriority);
     });
 
   return { outputs, addresses: [], created: ready, ready };
@@ -148,9 +163,7 @@ function deployServers(stack: Stack, servers: ManagedServersSettings, config: Se
 
   if (servers.platform === "ecs") {
     const roleName = createBackupBucket(settings, scope)?.roleName ?? servers.roleName;
-    // Each of these features runs pods that call the servers' API directly.
-    const { apps, logins, monitoring } = settings;
-    const apiForNodes = cluster !== undefined && [apps, logins, monitoring].some((feature) => feature !== undefined);
+    const apiForNodes = callsApiFromNodes(settings);
 
     const args = { settings, config, trust, servers, cloud, deployed: stack.deployed, roleName, apiForNodes };
     const { exist, ...ecs } = createEcsServers(scope.name, args, scope.opts);

@@ -1,6 +1,7 @@
 import { SecurityGroup } from "@pulumi/alicloud/ecs/securityGroup";
 import { SecurityGroupRule, SecurityGroupRuleArgs } from "@pulumi/alicloud/ecs/securityGroupRule";
 import * as pulumi from "@pulumi/pulumi";
+import { getServersGroupName } from "../../lib/alicloud/security-group-rules";
 import { ports } from "../../lib/consul/config/node-config";
 import { nodeGossipDescription } from "../../lib/update/resource-names";
 import { EcsServersSettings } from "../../settings";
@@ -30,7 +31,7 @@ export function createSecurityGroup(
   const group = new SecurityGroup(
     `${name}-sg`,
     {
-      securityGroupName: `consul-${datacenter}-servers`,
+      securityGroupName: getServersGroupName(datacenter),
       description: "Consul servers: RPC and gossip from servers and agents, HTTPS from the API networks",
       vpcId: servers.vpcId,
       // The rules below also apply to traffic between members of the group.
@@ -71,13 +72,15 @@ export function allowGossipFromServers(
   scope: Scope,
   securityGroupId: pulumi.Input<string>,
   serverAddresses: readonly string[],
-): void {
-  for (const address of serverAddresses) {
-    for (const ipProtocol of ["tcp", "udp"]) {
-      const rule = { securityGroupId, ipProtocol, cidrIp: `${address}/32`, description: nodeGossipDescription };
-      allowIngress(`${scope.name}-nodes-gossip-${ipProtocol}-${address}`, ports.gossip, rule, scope.opts);
-    }
-  }
+  priority = 1,
+): SecurityGroupRule[] {
+  const common = { securityGroupId, priority, description: nodeGossipDescription };
+  return serverAddresses.flatMap((address) =>
+    ["tcp", "udp"].map((ipProtocol) => {
+      const rule = { ...common, ipProtocol, cidrIp: `${address}/32` };
+      return allowIngress(`${scope.name}-nodes-gossip-${ipProtocol}-${address}`, ports.gossip, rule, scope.opts);
+    }),
+  );
 }
 
 function allowIngress(
@@ -85,8 +88,8 @@ function allowIngress(
   port: number,
   rule: Omit<SecurityGroupRuleArgs, "type">,
   opts: pulumi.CustomResourceOptions,
-): void {
+): SecurityGroupRule {
   // Without nicType the provider sends "<nil>", and its documented default is wrong in a VPC (docs/contributing/assumptions/cloud.md).
   const common = { type: "ingress", policy: "accept", priority: 1, nicType: "intranet" };
-  new SecurityGroupRule(name, { ...rule, ...common, portRange: `${port}/${port}` }, opts);
+  return new SecurityGroupRule(name, { ...common, ...rule, portRange: `${port}/${port}` }, opts);
 }

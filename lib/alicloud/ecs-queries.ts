@@ -201,12 +201,18 @@ export async function findSecurityGroup(api: CloudApi, id: string): Promise<Secu
 }
 
 /** The security groups in a VPC that an instance can join. Groups that a cloud service manages are left out. */
-export function listSecurityGroupIds(api: CloudApi, vpcId: string): Promise<string[]> {
+export function listSecurityGroupIds(api: CloudApi, vpcId: string, name?: string): Promise<string[]> {
   return listByToken(async (NextToken) => {
     const page = await api.call<{
       SecurityGroups?: { SecurityGroup?: { SecurityGroupId: string; ServiceManaged?: boolean }[] };
       NextToken?: string;
-    }>("ecs:DescribeSecurityGroups", { RegionId: api.region, VpcId: vpcId, MaxResults: 100, NextToken });
+    }>("ecs:DescribeSecurityGroups", {
+      RegionId: api.region,
+      VpcId: vpcId,
+      SecurityGroupName: name,
+      MaxResults: 100,
+      NextToken,
+    });
 
     const groups = page.SecurityGroups?.SecurityGroup?.filter(({ ServiceManaged }) => !ServiceManaged);
     return { items: groups?.map(({ SecurityGroupId }) => SecurityGroupId), next: page.NextToken };

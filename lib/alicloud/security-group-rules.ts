@@ -15,6 +15,11 @@ export interface Source {
   readonly groupIds: readonly string[] | undefined;
 }
 
+/** The name of the servers' security group in ECS. */
+export function getServersGroupName(datacenter: string): string {
+  return `consul-${datacenter}-servers`;
+}
+
 /** Whether the sender shares one of these groups, and that group admits its members whatever its rules say. */
 export function admitsAsMember(groups: readonly SecurityGroup[], senderGroupIds: readonly string[]): boolean {
   return groups.some(({ id, allowsMembers }) => allowsMembers && senderGroupIds.includes(id));

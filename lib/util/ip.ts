@@ -16,6 +16,21 @@ export function cidrContains(outer: string, inner: string): boolean {
   return outerFirst <= innerFirst && innerLast <= outerLast;
 }
 
+export function cidrsOverlap(a: string, b: string): boolean {
+  return cidrContains(a, b) || cidrContains(b, a);
+}
+
+/** Whether every address of a CIDR block is in one of the others. */
+export function isCovered(cidr: string, others: readonly string[]): boolean {
+  const [first, last] = getAddressRange(cidr);
+
+  let next = first;
+  for (const [start, end] of others.map(getAddressRange).sort(([a], [b]) => a - b)) {
+    if (start <= next) next = Math.max(next, end + 1);
+  }
+  return next > last;
+}
+
 /** Whether a string is a CIDR block with no host bits set, such as 10.16.0.0/16. */
 export function isCidr(value: string): boolean {
   const [address = "", prefixLength = "", ...rest] = value.split("/");

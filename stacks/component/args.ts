@@ -885,7 +885,7 @@ export interface ConsulClusterArgs {
       [k: string]: unknown;
     };
     /**
-     * Alternative to `servers.nodeSecurityGroupId`, which is preferred. Set only one of the two.
+     * Security group of this cluster's nodes. Rules are added to that group to allow gossip (8301) from the servers. A stack with ECS servers can set either this or `servers.nodeSecurityGroupId`.
      */
     nodeSecurityGroupId?: pulumi.Input<string>;
   };

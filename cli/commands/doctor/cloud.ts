@@ -2,15 +2,17 @@ import type { Money } from "../../../lib/alicloud/account-queries";
 import { createCloudApi } from "../../../lib/alicloud/api";
 import { Check, hasFailure } from "../../report/finding";
 import { accountChecks, checkIdentity } from "./checks/account";
+import { allowedCidrsCheck } from "./checks/allowed-cidrs";
 import { backupNamesCheck } from "./checks/backup-names";
 import { billingCheck } from "./checks/billing";
 import { bucketCheck } from "./checks/bucket";
-import { clusterChecks } from "./checks/cluster";
+import { clusterChecks, coreDnsCheck } from "./checks/cluster";
 import { costCheck, estimateMonthlyCost } from "./checks/cost";
 import { dryRunCheck } from "./checks/dry-run";
 import { instanceChecks } from "./checks/instances";
 import { mirrorCheck } from "./checks/mirror";
 import { networkChecks } from "./checks/network";
+import { otherClustersCheck } from "./checks/other-clusters";
 import { releaseCheck } from "./checks/release";
 import { securityGroupCheck } from "./checks/security-group";
 import { cacheCalls, CloudCheck, Context, createUnusableError } from "./context";
@@ -28,7 +30,10 @@ const checks: readonly CloudCheck[] = [
   mirrorCheck,
   releaseCheck,
   ...clusterChecks,
+  allowedCidrsCheck,
+  coreDnsCheck,
   securityGroupCheck,
+  otherClustersCheck,
   dryRunCheck,
   costCheck,
 ];

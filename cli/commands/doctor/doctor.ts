@@ -1,5 +1,6 @@
 import { UsageError } from "../../framework/command";
 import { checkImageTags, imageTagCheckId } from "./checks/image-tag";
+import { otherClustersCheck, reportUnseenGossip } from "./checks/other-clusters";
 import { releaseCheck } from "./checks/release";
 import { checkPlaceholders, checkSettings, findPlaceholders } from "./checks/settings";
 import { checkCloud, cloudCheckIds } from "./cloud";
@@ -70,6 +71,7 @@ export async function runDoctor(
       ? withId("placeholders", checkPlaceholders(placeholders))
       : reportBlocked(["placeholders"], createBlockedError("settings"))),
     ...cloud.checks,
+    ...withId(otherClustersCheck.id, await reportUnseenGossip(target)),
     ...kubernetes,
     ...withId(imageTagCheckId, imageTags),
   ]

@@ -2,43 +2,61 @@
 
 import { listAgentAddresses } from "../../../lib/kubernetes/node";
 import { cidrContains } from "../../../lib/util/ip";
+import type { PlainSettings } from "../../../settings";
+import { callsApiFromNodes } from "../../../settings/api-access";
 import { formatAgentList } from "../../health/cluster/agents";
-import { fail, Finding, ok } from "../../report/finding";
-import { readAllowedNodeCidrs } from "./allowed-node-cidrs";
+import { fail, Finding, hasFailure, ok } from "../../report/finding";
 import { requireSettings } from "./context";
 import { attempt } from "./findings";
 import { KubernetesContext, orUnknown } from "./kubernetes-context";
+import { formatServersPlace, readEcsServers, ServersStack } from "./servers-stack";
 
 export const nodeAddressesCheckId = "node-addresses";
 
 export async function checkNodeAddresses(context: KubernetesContext): Promise<Finding[]> {
   const { api, settings, unusable } = context;
-  const { agents, serversStack } = settings;
+  const { agents } = settings;
   if (agents?.platform !== "kubernetes") return [];
 
   return attempt(async () => {
-    const allowedCidrs = await readAllowedNodeCidrs(context);
-    if (allowedCidrs === undefined) return [];
+    const stack = await readEcsServers(context, "servers.allowedCidrs");
+    if (stack === undefined) return [];
     if (unusable) requireSettings({ unusable }, "agents.tolerations");
 
-    return orUnknown("the nodes' addresses", async () => [
-      compareAddresses(await listAgentAddresses(api, agents.tolerations), allowedCidrs, serversStack),
-    ]);
+    return orUnknown("the nodes' addresses", async () => {
+      const addresses = await listAgentAddresses(api, agents.tolerations);
+      const findings = [checkNodes(addresses, stack, settings), ...checkApi(addresses, stack, settings)];
+      return hasFailure(findings) ? findings.filter(({ status }) => status !== "ok") : findings;
+    });
   });
 }
 
-function compareAddresses(
-  addresses: readonly string[],
-  allowedCidrs: readonly string[],
-  serversStack?: string,
-): Finding {
-  const blocked = addresses.filter((address) => !allowedCidrs.some((cidr) => cidrContains(cidr, address)));
+function listBlocked(addresses: readonly string[], allowedCidrs: readonly string[]): string[] {
+  return addresses.filter((address) => !allowedCidrs.some((cidr) => cidrContains(cidr, address)));
+}
+
+function checkNodes(addresses: readonly string[], { servers }: ServersStack, settings: PlainSettings): Finding {
+  const blocked = listBlocked(addresses, servers.allowedCidrs.nodes);
   if (blocked.length === 0) return ok(`the servers admit ${addresses.length} of ${addresses.length} nodes`);
 
-  const place = serversStack === undefined ? "" : ` in ${serversStack}, and update that stack first`;
   return fail(
     `${blocked.length} of ${addresses.length} nodes cannot reach the servers: ${formatAgentList(blocked)}`,
-    `Add the CIDR blocks of their vSwitches to consul:servers.allowedCidrs.nodes${place}. Their security group must ` +
-      "also admit TCP and UDP 8301 from the servers and the other nodes",
+    `Add the CIDR blocks of their vSwitches to consul:servers.allowedCidrs.nodes${formatServersPlace(settings)}. ` +
+      "Their security group must also admit TCP and UDP 8301 from the servers and the other nodes",
   );
+}
+
+/** The token Job can run on any node. A server stack that has such a Job itself opens the API to all nodes. */
+function checkApi(addresses: readonly string[], stack: ServersStack, settings: PlainSettings): Finding[] {
+  if (!callsApiFromNodes(settings) || callsApiFromNodes(stack.settings)) return [];
+
+  const blocked = listBlocked(addresses, stack.servers.allowedCidrs.api);
+  if (blocked.length === 0) return [];
+
+  return [
+    fail(
+      `${blocked.length} of ${addresses.length} nodes cannot reach the servers' API: ${formatAgentList(blocked)}`,
+      `Add the CIDR blocks of their vSwitches to consul:servers.allowedCidrs.api${formatServersPlace(settings)}`,
+    ),
+  ];
 }

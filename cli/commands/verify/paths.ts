@@ -104,10 +104,10 @@ function formatFix({ settings, namespace }: ClusterSettings, direction: Directio
   }
   if (platform === "existing") return `Allow ${ports} from the nodes in the servers' firewall, and ${others}`;
 
+  const { serversStack } = settings;
   const setting =
     direction === "agent to server"
-      ? "Add the nodes' CIDRs to consul:servers.allowedCidrs.nodes"
-      : "Set consul:servers.nodeSecurityGroupId to the nodes' security group";
-  const stack = settings.serversStack === undefined ? "" : ` in ${settings.serversStack}`;
-  return `${setting}${stack} and run \`pulumi up --refresh\`, which allows ${ports}. If that is done, ${others}`;
+      ? `Add the nodes' CIDRs to consul:servers.allowedCidrs.nodes${serversStack ? ` in ${serversStack}` : ""}`
+      : `Set consul:${serversStack ? "agents" : "servers"}.nodeSecurityGroupId to the nodes' security group`;
+  return `${setting} and run \`pulumi up --refresh\`, which allows ${ports}. If that is done, ${others}`;
 }

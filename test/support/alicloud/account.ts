@@ -41,7 +41,7 @@ export interface Account {
   stock: Record<string, { instanceTypes: string[]; diskCategories: string[] }>;
   hourlyPricePerGiB: number;
   instances: (Mutable<Instance> & { vpcId: string })[];
-  securityGroups: { id: string; vpcId: string; allowsMembers: boolean; ingressRules: IngressRule[] }[];
+  securityGroups: { id: string; name?: string; vpcId: string; allowsMembers: boolean; ingressRules: IngressRule[] }[];
   keyPairs: string[];
   ramRoles: string[];
   /** The documents of custom RAM policies, by name. */
@@ -149,6 +149,38 @@ export function createAccount(region = "ap-southeast-1", zoneLetters = ["a", "b"
     errors: {},
     maxPageSize: Infinity,
   };
+}
+
+export const secondCluster = {
+  id: "c2b8d4f6a0c1e3a5b7d9f1e3c5a7b9d02",
+  name: "platform-b",
+  vswitchId: "vsw-bp1s3c5o7n9d2v4s6w8ia",
+  nodeCidr: "10.16.8.0/24",
+  podCidr: "172.22.0.0/16",
+  securityGroupId: "sg-bp1s2e4c6o8n1d3s5g7b",
+} as const;
+
+/** Adds an ACK cluster to the VPC, with a vSwitch in the first zone and a security group of its own. */
+export function addSecondCluster(account: Account): FakeCluster {
+  const { id, name, vswitchId, nodeCidr, podCidr, securityGroupId } = secondCluster;
+  const [first] = account.vswitches;
+  if (first === undefined) throw new Error("the account has no vSwitch");
+
+  const vswitch = { ...first, id: vswitchId, name, cidr: nodeCidr };
+  account.vswitches.push(vswitch);
+  account.snatEntries.push(...account.snatEntries.slice(0, 1).map((entry) => ({ ...entry, vswitchId })));
+  account.securityGroups.push({
+    id: securityGroupId,
+    vpcId,
+    allowsMembers: true,
+    ingressRules: [createPodRule(podCidr)],
+  });
+
+  const template = createCluster(account.region, [vswitch]);
+  const nodePools = template.nodePools.map((pool) => ({ ...pool, securityGroupIds: [securityGroupId] }));
+  const cluster = { ...template, id, name, podCidr, securityGroupId, nodePools };
+  account.clusters.push(cluster);
+  return cluster;
 }
 
 /** The rule that ACK documents for the security group of a cluster with Flannel. */

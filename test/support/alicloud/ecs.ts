@@ -78,7 +78,9 @@ export const ecsHandlers: Handlers<"ecs"> = {
     refundSubscriptions(instances.filter(({ id }) => InstanceIds.includes(`"${id}"`))),
 
   "ecs:DescribeSecurityGroups": (account, params) => {
-    const groups = account.securityGroups.filter(({ vpcId }) => matches(params.VpcId, vpcId));
+    const groups = account.securityGroups.filter(
+      ({ vpcId, name = "" }) => matches(params.VpcId, vpcId) && matches(params.SecurityGroupName, name),
+    );
     const { items, NextToken } = getTokenPage(account, params, groups);
     const SecurityGroup = items.map(({ id, vpcId }) => ({ SecurityGroupId: id, VpcId: vpcId, ServiceManaged: false }));
     return { SecurityGroups: { SecurityGroup }, NextToken };

@@ -741,14 +741,6 @@ describe("parseSettings", () => {
     }
 
     itRejects(
-      "nodeSecurityGroupId in an agents-only stack",
-      (s) => {
-        useServersStack(s);
-        s.agents.nodeSecurityGroupId = "sg-1";
-      },
-      /consul:agents\.nodeSecurityGroupId: "sg-1" - not supported .*: set consul:servers\.nodeSecurityGroupId in the servers stack/,
-    );
-    itRejects(
       "nodeSecurityGroupId with servers on Kubernetes",
       (s) => {
         useKubernetesServers(s);

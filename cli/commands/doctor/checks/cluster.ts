@@ -5,11 +5,12 @@ import { findVSwitch, listRoutes, Route, VSwitch } from "../../../../lib/aliclou
 import { isNewer } from "../../../../lib/consul/versions/releases";
 import { formatDocsPath } from "../../../../lib/util/hints";
 import type { PlainSettings } from "../../../../settings";
-import { cidrContains, getAddressRange, isCidr } from "../../../../lib/util/ip";
+import { cidrContains, isCidr, isCovered } from "../../../../lib/util/ip";
 import { fail, Finding, ok, unknown, warn } from "../../../report/finding";
 import { CloudCheck, Context, requireSettings } from "../context";
 import { attempt, attemptEach, createBlockedError } from "../findings";
-import { defineServersCheck, getVSwitch, ServersContext } from "./servers";
+import { readEcsServers } from "../servers-stack";
+import { getVSwitch, withServers } from "./servers";
 
 /** `serve_stale … verify` in the stub domain needs it (docs/operations/dns.md). */
 const minCoreDnsVersion = "1.9.2";
@@ -18,12 +19,21 @@ const usesAck = ({ cluster }: PlainSettings) => cluster?.ackClusterId !== undefi
 export const hasAckAgents = (settings: PlainSettings) =>
   usesAck(settings) && settings.agents?.platform === "kubernetes";
 
+/** The servers of an agent stack may be on ECS. */
+export const hasAckAgentsOfEcsServers = (settings: PlainSettings) =>
+  hasAckAgents(settings) && (settings.servers?.platform === "ecs" || settings.serversStack !== undefined);
+
 export const clusterChecks: readonly CloudCheck[] = [
   { id: "cluster", blocks: ["cluster"], applies: usesAck, run: checkCluster },
-  defineServersCheck("cluster-vpc", checkClusterVpc, (_, settings) => hasAckAgents(settings)),
-  defineServersCheck("allowed-cidrs", checkAllowedCidrs, (_, settings) => hasAckAgents(settings)),
-  { id: "coredns", blocks: ["cluster", "agents"], applies: hasAckAgents, run: checkCoreDns },
+  { id: "cluster-vpc", blocks: ["servers", "serversStack"], applies: hasAckAgentsOfEcsServers, run: checkClusterVpc },
 ];
+
+export const coreDnsCheck: CloudCheck = {
+  id: "coredns",
+  blocks: ["cluster", "agents"],
+  applies: hasAckAgents,
+  run: checkCoreDns,
+};
 
 function findStackCluster(context: Context): Promise<AckClusterDetail | undefined> {
   requireSettings(context, "cluster.ackClusterId");
@@ -38,7 +48,7 @@ export async function getCluster(context: Context): Promise<AckClusterDetail> {
 }
 
 /** The vSwitches in which the node pools create nodes. */
-async function listNodeVSwitches(context: Context): Promise<VSwitch[]> {
+export async function listNodeVSwitches(context: Context): Promise<VSwitch[]> {
   const cluster = await getCluster(context);
   const pools = await listNodePools(context.api, cluster.id);
   const ids = pools.length > 0 ? pools.flatMap(({ vswitchIds }) => vswitchIds) : cluster.vswitchIds;
@@ -79,9 +89,12 @@ async function checkCluster(context: Context): Promise<Finding[]> {
   return findings;
 }
 
-async function checkClusterVpc(context: ServersContext): Promise<Finding | Finding[]> {
-  requireSettings(context, "servers.vpcId");
-  const { vpcId } = context.shared;
+async function checkClusterVpc(stackContext: Context): Promise<Finding | Finding[]> {
+  const stack = await readEcsServers(stackContext, "servers.vpcId");
+  if (stack === undefined) return [];
+
+  const context = withServers(stackContext, stack.servers);
+  const { vpcId } = stack.servers;
 
   const cluster = await getCluster(context);
   if (cluster.vpcId === vpcId) return ok("the cluster is in the servers' VPC");
@@ -115,31 +128,6 @@ async function checkClusterVpc(context: ServersContext): Promise<Finding | Findi
 function mayLeadTo({ destination, nextHop }: Route, cidrs: readonly string[]): boolean {
   if (/^(local|service|NatGateway|Ipv4Gateway|GatewayEndpoint)$/i.test(nextHop.type)) return false;
   return !isCidr(destination) || cidrs.some((cidr) => cidrContains(destination, cidr));
-}
-
-async function checkAllowedCidrs(context: ServersContext): Promise<Finding[]> {
-  requireSettings(context, "servers.allowedCidrs.nodes");
-  const allowed = context.shared.allowedCidrs.nodes;
-
-  const vswitches = await listNodeVSwitches(context);
-  if (vswitches.length === 0) return [warn("the cluster has no node pool with a vSwitch", "Add a node pool.")];
-
-  return vswitches.map(({ id, cidr }) =>
-    isCovered(cidr, allowed)
-      ? ok("the servers admit every node pool's vSwitch")
-      : fail(`nodes in ${id} (${cidr}) cannot reach the servers`, `Add ${cidr} to consul:servers.allowedCidrs.nodes.`),
-  );
-}
-
-/** Whether every address of a CIDR block is in one of the others. */
-function isCovered(cidr: string, others: readonly string[]): boolean {
-  const [first, last] = getAddressRange(cidr);
-
-  let next = first;
-  for (const [start, end] of others.map(getAddressRange).sort(([a], [b]) => a - b)) {
-    if (start <= next) next = Math.max(next, end + 1);
-  }
-  return next > last;
 }
 
 async function checkCoreDns(context: Context): Promise<Finding[]> {

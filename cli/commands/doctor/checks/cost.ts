@@ -1,7 +1,8 @@
 import { getMonthlyPrice, Money } from "../../../../lib/alicloud/account-queries";
 import { ok } from "../../../report/finding";
 import { CloudCheck, Context, requireSettings } from "../context";
-import { defineServersCheck, EcsServers, getDisks, withServers } from "./servers";
+import type { EcsServers } from "../servers-stack";
+import { defineServersCheck, getDisks, withServers } from "./servers";
 
 export const costCheck: CloudCheck = {
   ...defineServersCheck("cost", async (context) => {

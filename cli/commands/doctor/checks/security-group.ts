@@ -1,16 +1,20 @@
 import { findSecurityGroup, SecurityGroup } from "../../../../lib/alicloud/ecs-queries";
 import { admitsAsMember, evaluateIngress, Source, Traffic } from "../../../../lib/alicloud/security-group-rules";
 import { ports } from "../../../../lib/consul/config/node-config";
-import { getNodeSecurityGroupId } from "../../../../settings/ownership";
+import { agentStackRulePriority, getNodeSecurityGroupId } from "../../../../settings/ownership";
 import { fail, Finding, hasFailure, ok, unknown, warn } from "../../../report/finding";
 import { CloudCheck, Context, requireSettings } from "../context";
-import { attempt, attemptEach } from "../findings";
+import { attempt, attemptEach, tolerateUnknown } from "../findings";
+import { readEcsServers } from "../servers-stack";
 import { getCluster, hasAckAgents } from "./cluster";
 import { listNodeSources, listPodSources, listPools, Pool } from "./traffic-sources";
 
-const gossipTraffic: Traffic = { port: ports.gossip, protocols: ["TCP", "UDP"] };
+export const gossipTraffic: Traffic = { port: ports.gossip, protocols: ["TCP", "UDP"] };
 const httpTraffic: Traffic = { port: ports.http, protocols: ["TCP"] };
-const gossip = `gossip (TCP and UDP ${ports.gossip})`;
+export const gossip = `gossip (TCP and UDP ${ports.gossip})`;
+
+/** The address of each server that a stack can have. */
+const addressPaths = Array.from({ length: 5 }, (_, i) => `servers.nodes[${i}].address`);
 
 export const securityGroupCheck: CloudCheck = {
   id: "node-security-group",
@@ -33,7 +37,7 @@ async function checkNodeSecurityGroups(context: Context): Promise<Finding[]> {
   if (hasAckAgents(settings)) return attempt(() => checkNodePools(context, group));
   if (group === undefined) return [];
 
-  const findings = [checkServerGossip(context, "the nodes", [withStackRules(context, group)], [group.id])];
+  const findings = [await checkServerGossip(context, "the nodes", [group], [group.id])];
   if (settings.servers?.platform === "ecs") {
     requireSettings(context, "servers.vpcId");
     const { vpcId } = settings.servers;
@@ -56,10 +60,9 @@ async function checkNodePools(context: Context, managed: SecurityGroup | undefin
 
   const findings = await attemptEach(pools, async (pool) => {
     const groups = await listGroups(context, pool);
-    const planned = groups.map((group) => (group.id === managed?.id ? withStackRules(context, group) : group));
 
     const betweenNodes = await attempt(() => checkNodeGossip(context, pool.label, groups, pools));
-    return [...betweenNodes, checkServerGossip(context, pool.label, planned, usedIds)];
+    return [...betweenNodes, ...(await attempt(() => checkServerGossip(context, pool.label, groups, usedIds)))];
   });
 
   if (managed && !usedIds.includes(managed.id)) {
@@ -72,38 +75,61 @@ async function checkNodePools(context: Context, managed: SecurityGroup | undefin
   return [...findings, ...(await attempt(() => checkControllerTraffic(context, pools)))];
 }
 
-async function listGroups({ api }: Context, { groupIds }: Pool): Promise<SecurityGroup[]> {
+export async function listGroups({ api }: Context, { groupIds }: Pool): Promise<SecurityGroup[]> {
   const groups = await Promise.all(groupIds.map((id) => findSecurityGroup(api, id)));
   return groups.filter((group) => group !== undefined);
 }
 
-/** The addresses of the stack's own ECS servers. Those of another stack are not known before it is deployed. */
-function listServerAddresses(context: Context): string[] {
-  const { servers } = context.settings;
-  if (servers?.platform !== "ecs") return [];
+/** The ECS servers of this stack or of its server stack, and the rules that the two stacks add for them. */
+interface PlannedRules {
+  readonly addresses: readonly string[];
+  readonly targets: readonly { readonly groupId: string | undefined; readonly priority: number }[];
+}
 
-  requireSettings(context, ...servers.nodes.map((_, i) => `servers.nodes[${i}].address`));
-  return servers.nodes.map(({ address }) => address);
+async function readPlannedRules(context: Context): Promise<PlannedRules | undefined> {
+  const { settings } = context;
+  const isAgentStack = settings.serversStack !== undefined;
+  if (!isAgentStack && settings.servers?.platform !== "ecs") return undefined;
+
+  const declared = await readEcsServers(context, ...addressPaths);
+  if (declared === undefined) return undefined;
+
+  const { nodes } = declared.servers;
+  const targets = [{ groupId: getNodeSecurityGroupId(declared.settings), priority: 1 }];
+  if (isAgentStack) targets.push({ groupId: getNodeSecurityGroupId(settings), priority: agentStackRulePriority });
+  return { addresses: nodes.map(({ address }) => address), targets };
 }
 
 /** Adds the rules that `allowGossipFromServers` creates. */
-function withStackRules(context: Context, group: SecurityGroup): SecurityGroup {
-  const common = { policy: "Accept", priority: 1, portRange: `${ports.gossip}/${ports.gossip}` };
-  const rules = listServerAddresses(context).flatMap((address) =>
+function withPlannedRules(group: SecurityGroup, { addresses, targets }: PlannedRules): SecurityGroup {
+  const priority = targets.find(({ groupId }) => groupId === group.id)?.priority;
+  if (priority === undefined) return group;
+
+  const common = { policy: "Accept", priority, portRange: `${ports.gossip}/${ports.gossip}` };
+  const rules = addresses.flatMap((address) =>
     gossipTraffic.protocols.map((protocol) => ({ ...common, protocol, sourceCidr: `${address}/32` })),
   );
   return { ...group, ingressRules: [...group.ingressRules, ...rules] };
 }
 
-function checkServerGossip(
+async function checkServerGossip(
   context: Context,
   label: string,
-  groups: readonly SecurityGroup[],
+  deployedGroups: readonly SecurityGroup[],
   nodeGroupIds: readonly string[],
-): Finding {
-  const addresses = listServerAddresses(context);
-  const ids = groups.map(({ id }) => id).join(", ");
-  if (addresses.length === 0) return ok(`${ids} exists`);
+): Promise<Finding> {
+  const isAgentStack = context.settings.serversStack !== undefined;
+  const ids = deployedGroups.map(({ id }) => id).join(", ");
+  const planned = await readPlannedRules(context);
+  if (planned === undefined) {
+    if (!isAgentStack) return ok(`${ids} exists`);
+
+    const message = `cannot tell whether ${ids} admits ${gossip} from the servers, which are not on ECS`;
+    return tolerateUnknown(unknown(message, "Run `verify` after `pulumi up`."));
+  }
+
+  const { addresses } = planned;
+  const groups = deployedGroups.map((group) => withPlannedRules(group, planned));
 
   // The servers have a group of their own. A rule may refer to it, but its ID is not known here.
   const sources = addresses.map((cidr) => ({ cidr, groupIds: undefined }));
@@ -119,8 +145,11 @@ function checkServerGossip(
   const managedId = getNodeSecurityGroupId(context.settings);
   const allow = `Allow ${gossip} from ${addresses.join(", ")} in ${ids}`;
   let fix = `${allow}.`;
-  if (managedId === undefined) fix = `Set consul:servers.nodeSecurityGroupId to ${groups[0]?.id}.`;
-  else if (groups.some(({ id }) => id === managedId)) fix = `Remove the Drop rule of priority 1 from ${ids}.`;
+  if (managedId === undefined) {
+    fix = `Set consul:${isAgentStack ? "agents" : "servers"}.nodeSecurityGroupId to ${groups[0]?.id}.`;
+  } else if (groups.some(({ id }) => id === managedId)) {
+    fix = `Remove the Drop rule of priority ${isAgentStack ? "1 or 2" : "1"} from ${ids}.`;
+  }
 
   if (verdict === "unclear") return unknown(`cannot tell whether ${ids} admits ${gossip} from the servers`, fix);
   return fail(`${ids} blocks ${gossip} from the servers to ${label}`, fix);
@@ -149,11 +178,13 @@ async function checkControllerTraffic(context: Context, pools: readonly Pool[]):
   });
 }
 
-function checkIngress(
+/** @param report by default only a warning, because the rules may name the addresses one by one */
+export function checkIngress(
   groups: readonly SecurityGroup[],
   sources: readonly Source[],
   traffic: Traffic,
   description: string,
+  report = warn,
 ): Finding[] {
   const suspects = sources.filter((source) => evaluateIngress(groups, [source], traffic) !== "allowed");
   if (suspects.length === 0) return [];
@@ -164,6 +195,5 @@ function checkIngress(
   if (evaluateIngress(groups, suspects, traffic) === "unclear") {
     return [unknown(`cannot tell whether ${ids} admits ${description}`, fix)];
   }
-  // Only a warning, because the rules may name the addresses one by one.
-  return [warn(`${ids} does not admit ${description}`, fix)];
+  return [report(`${ids} does not admit ${description}`, fix)];
 }

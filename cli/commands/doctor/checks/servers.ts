@@ -6,8 +6,8 @@ import type { PlainSettings } from "../../../../settings";
 import { fail, Finding, warn } from "../../../report/finding";
 import { CloudCheck, Context, requireSettings } from "../context";
 import { createBlockedError } from "../findings";
+import type { EcsServers } from "../servers-stack";
 
-export type EcsServers = Extract<NonNullable<PlainSettings["servers"]>, { platform: "ecs" }>;
 type Node = EcsServers["nodes"][number];
 
 /** One server, with the shared settings filled in. */

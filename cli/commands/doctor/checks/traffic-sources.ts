@@ -1,6 +1,6 @@
 // The addresses and security groups from which a cluster's nodes and pods reach an agent.
 
-import { listNodePools, usesTerway } from "../../../../lib/alicloud/ack-queries";
+import { AckCluster, listNodePools, usesTerway } from "../../../../lib/alicloud/ack-queries";
 import type { Source } from "../../../../lib/alicloud/security-group-rules";
 import { findVSwitch } from "../../../../lib/alicloud/vpc-queries";
 import { ports } from "../../../../lib/consul/config/node-config";
@@ -17,9 +17,12 @@ export interface Pool {
   readonly vswitchIds: readonly string[];
 }
 
-/** What a node pool does not name, it takes from the cluster. */
-export async function listPools(context: Context): Promise<Pool[]> {
-  const { id, securityGroupId, vswitchIds } = await getCluster(context);
+/**
+ * What a node pool does not name, it takes from the cluster.
+ * @param cluster defaults to that of the stack
+ */
+export async function listPools(context: Context, cluster?: AckCluster): Promise<Pool[]> {
+  const { id, securityGroupId, vswitchIds } = cluster ?? (await getCluster(context));
   const pools = await listNodePools(context.api, id);
   if (pools.length === 0) return [{ label: "the nodes", groupIds: [securityGroupId], vswitchIds }];
 

@@ -165,7 +165,16 @@ describe("doctor", function () {
       equal(getExitCode(toReport(report)), 0);
       deepEqual(
         checkIds.filter((id) => !listIds(report).includes(id)),
-        ["real-name", "backup-names", "bucket", "alert-route", "mirror", ...kubernetesCheckIds, "image-pull"],
+        [
+          "real-name",
+          "backup-names",
+          "bucket",
+          "alert-route",
+          "mirror",
+          "other-clusters",
+          ...kubernetesCheckIds,
+          "image-pull",
+        ],
       );
       // Three servers at 0.1 an hour, each with 140 GiB at 0.0002, for 730 hours.
       deepEqual(report.monthlyCost, { amount: 280.32, currency: "USD" });
@@ -861,9 +870,6 @@ describe("doctor", function () {
       deepEqual(listAllButOk(report), []);
       ok(listIds(report).includes("dry-run") && !getFake().calls.some(({ action }) => action.startsWith("cs:")));
     });
-
-    it("checks only the cluster for an agents stack", () =>
-      expectChecks({ serversStack: "organization/consul/servers", cluster: settings.cluster, agents: {} }, ackAgents));
 
     it("checks only the cluster for servers in pods", () =>
       expectChecks({ servers: { platform: "kubernetes" }, cluster: settings.cluster, agents: {} }, ackAgents));

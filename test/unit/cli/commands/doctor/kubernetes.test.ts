@@ -85,6 +85,13 @@ describe("doctor, for a stack with ECS servers and agents", () => {
         match(await checkAgents("acme/consul/servers"), /^fail: 1 of 2 nodes .*: 10\.17\.0\.5\nexit code 1$/);
       });
 
+      it("compares them with allowedCidrs.api if the stack has a token Job", async () => {
+        const apps = [{ name: "orders", namespace: "shop", services: ["orders"] }];
+        const overrides = { serversStack: "acme/consul/servers", servers: undefined, datacenter: undefined, apps };
+
+        match(await check("node-addresses", overrides), /^fail: 1 of 1 .* API: 10\.16\.0\.5\nexit code 1$/);
+      });
+
       it("is unknown, but exits with 0, if that file is missing or belongs to another project", async () => {
         match(await checkAgents("acme/consul/other"), /^unknown: .*Pulumi\.other\.yaml not found.*\nexit code 0$/);
         match(await checkAgents("acme/platform/servers"), /^unknown: .*another Pulumi project\nexit code 0$/);
