@@ -1,6 +1,9 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
 import { execFile } from "child_process";
+import { once } from "events";
 import { writeFileSync } from "fs";
+import { createServer, request } from "http";
+import { AddressInfo } from "net";
 import { join } from "path";
 import { promisify } from "util";
 import { Api } from "../../cli/local-cluster/api";
@@ -10,6 +13,7 @@ import { auditTokens, parseTokenAudit } from "../../lib/consul/acl/token-audit";
 import { buildGrantObjects } from "../../lib/consul/acl/applications";
 import { controllerName } from "../../lib/controller/files";
 import { buildControllerRules } from "../../lib/controller/rules";
+import { mapConcurrently } from "../../lib/util/collections";
 import { useCleanups } from "../support/runner/cleanup";
 import { resolveTestedConsul } from "../support/runner/consul-binary";
 import { eventually } from "../support/harness/health";
@@ -30,10 +34,10 @@ describe("auditing a cluster that allows by default", function () {
   let api: Api;
   const defer = useCleanups();
 
-  async function run(command: Command, token = management): Promise<string> {
+  async function run(command: Command, token = management, address = api.address): Promise<string> {
     const tokenFile = join(directory, "token");
     writeFileSync(tokenFile, token);
-    const env = { PATH: process.env.PATH, CONSUL_HTTP_ADDR: api.address, CONSUL_HTTP_TOKEN_FILE: tokenFile };
+    const env = { PATH: process.env.PATH, CONSUL_HTTP_ADDR: address, CONSUL_HTTP_TOKEN_FILE: tokenFile };
     return (await promisify(execFile)("sh", ["-c", renderPlainCommand(command)], { env })).stdout;
   }
 
@@ -105,6 +109,40 @@ describe("auditing a cluster that allows by default", function () {
     const listed = (await audit()).withoutToken.filter((service) => service.startsWith("many-"));
 
     deepEqual(listed.sort(), services.filter((service) => !service.startsWith("many-6")).sort());
+  });
+
+  it("sends a few requests for each application, however many services there are", async () => {
+    let requests = 0;
+    const proxy = createServer((incoming, response) => {
+      requests++;
+      const { method, headers, url = "" } = incoming;
+      incoming.pipe(
+        request(api.address + url, { method, headers }, (reply) =>
+          reply.pipe(response.writeHead(reply.statusCode ?? 500)),
+        ),
+      );
+    });
+    await once(proxy.listen(0, "127.0.0.1"), "listening");
+    defer(() => proxy.close());
+
+    const auditThroughProxy = async () => {
+      requests = 0;
+      const output = await run(auditTokens, management, `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`);
+      return { requests, withoutToken: parseTokenAudit(output).withoutToken };
+    };
+    await createToken("all-many", 'service_prefix "many-" { policy = "write" }');
+    const before = await auditThroughProxy();
+
+    const apps = Array.from({ length: 200 }, (_, i) => `app-${i}-api`);
+    await mapConcurrently(apps, 16, async (name) => {
+      await register(name);
+      await createToken(name, `service "${name}" { policy = "write" }`);
+    });
+    const after = await auditThroughProxy();
+
+    deepEqual(after.withoutToken, before.withoutToken);
+    // One reads the token, one checks its services, and one checks those that have no token.
+    ok(after.requests - before.requests < 3.5 * apps.length, `${after.requests} requests`);
   });
 
   it("reports that it cannot know if only a token for all services covers a service", async () => {

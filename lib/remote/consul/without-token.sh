@@ -38,15 +38,65 @@ give_up() {
   exit 0
 }
 
-# authorize TOKEN_FILE FIXED_CHECKS: writes the file `decisions`: whether each token in the file may write each service
-# in `services`. Every request starts with the fixed checks. Consul accepts 64 checks per request.
-authorize() {
+# The two `plan` functions write the file `plan`. Each line has a token, and a file with the checks of one request.
+# Every request starts with the fixed checks. Consul accepts 64 checks per request.
+
+# plan_all_services TOKEN_FILE FIXED_CHECKS: checks each token in the file against each service in `services`.
+plan_all_services() {
   rm -f services-*
   split_lines "$services_per_request" services- <services
   for file in services-*; do
     { echo "[$2" && format_service_checks <"$file" && echo ']'; } >"checks-$file"
-    while read -r token; do format_request internal/acl/authorize "$token" "checks-$file"; done <"$1"
-  done | send_requests || give_up 'the server did not respond'
+    while read -r token _; do echo "$token checks-$file"; done <"$1"
+  done >plan
+}
+
+# plan_named_services TOKEN_FILE FIXED_CHECKS: checks each token only against the services that start with a quoted
+# string in its policies and identities. This is a guess, which usually leaves few services for `plan_all_services`.
+plan_named_services() {
+  : >plan
+  [ -s "$1" ] || return 0
+
+  while read -r _ accessor; do
+    format_request "acl/token/$accessor?expanded=true" "$management_token"
+  done <"$1" | send_requests || :
+  format_service_checks <services >service-checks
+
+  awk -v size="$services_per_request" -v fixed_checks="$2" '
+    function end_request() {
+      if (count == 0) return
+      file = "checks-named-" requests++
+      print "[" fixed_checks checks "]" >file
+      close(file)
+      print token, file
+      checks = ""; count = 0
+    }
+    FILENAME == "services" {
+      for (i = 1; i <= length($0); i++) { prefix = substr($0, 1, i); by_prefix[prefix, ++matches[prefix]] = FNR }
+      next
+    }
+    FILENAME == "service-checks" { check[FNR] = $0; next }
+    match($0, /"SecretID":"[^"]+"/) {
+      token = substr($0, RSTART + 12, RLENGTH - 13)
+      for (i = split($0, strings, /\\?"/); i > 0; i--) {
+        if (!(strings[i] in matches)) continue
+        for (j = 1; j <= matches[strings[i]]; j++) {
+          service = by_prefix[strings[i], j]
+          if (checked_for[service] == token) continue
+          checked_for[service] = token
+          checks = checks check[service]
+          if (++count == size) end_request()
+        }
+      }
+      end_request()
+    }' services service-checks responses >plan
+}
+
+# Sends the requests in `plan`, and writes their results to the file `decisions`.
+authorize() {
+  while read -r token file; do
+    format_request internal/acl/authorize "$token" "$file"
+  done <plan | send_requests || give_up 'the server did not respond'
 
   # 403 means that the token was revoked meanwhile.
   if grep -qvE ' (200|403)$' responses; then give_up 'the server could not evaluate a token'; fi
@@ -65,13 +115,15 @@ format_service_checks() {
 api_rows catalog/services '*' @key >catalog || give_up "cannot list the services with this stack's management token"
 grep -vxE 'consul(-members)?' catalog >services || exit 0
 
+management_token=$(cat "$CONSUL_HTTP_TOKEN_FILE")
 allows_by_default=false anonymous_writes=false services_per_request=62
 tokens=$(api_body GET acl/tokens) || give_up 'the server did not respond'
 case $tokens in
   '['*)
     # No policy for applications grants these two, so they reveal the default policy.
     echo anonymous >anonymous
-    authorize anonymous '{"Resource":"keyring","Access":"write"},{"Resource":"operator","Access":"write"}'
+    plan_all_services anonymous '{"Resource":"keyring","Access":"write"},{"Resource":"operator","Access":"write"}'
+    authorize
     [ -s decisions ] || give_up 'the server could not evaluate the anonymous token'
     if grep -qE '^(keyring|operator).true' decisions; then allows_by_default=true services_per_request=30; fi
     if grep -qE '^[a-z]+.true' decisions; then anonymous_writes=true; fi
@@ -82,25 +134,25 @@ esac
 [ "$anonymous_writes" = false ] || echo 'anonymous-writes true'
 
 tokens=$(printf '%s' "$tokens" |
-  json_rows '*' SecretID Policies Roles ServiceIdentities NodeIdentities TemplatedPolicies Description) ||
+  json_rows '*' SecretID Policies Roles ServiceIdentities NodeIdentities TemplatedPolicies Description AccessorID) ||
   give_up 'unexpected response from the server'
 
 # Of the tokens with the same permissions, one is enough. The anonymous token belongs to no service, and the
 # controller's registers none.
 printf '%s\n' "$tokens" | awk -F '\t' '
   $1 == "anonymous" || $7 ~ /^consul-controller, stack / { next }
-  NF && !seen[$2, $3, $4, $5, $6]++ { print $1 }' | split_lines 50 tokens-
+  NF && !seen[$2, $3, $4, $5, $6]++ { print $1, $8 }' >distinct-tokens
+split_lines 50 tokens- <distinct-tokens
 
 # Operators may write ACLs. A token for all services may write one that does not exist.
 no_such_service=-no-such-service-
 fixed_checks='{"Resource":"acl","Access":"write"}'$(echo "$no_such_service" | format_service_checks)
 
-# Remove from `services` what some application token may write.
-: >wildcard
-for batch in tokens-*; do
-  if [ ! -e "$batch" ] || [ ! -s services ]; then break; fi
+# Removes from `services` what some application token in `plan` may write.
+remove_writable_services() {
+  [ -s plan ] || return 0
 
-  authorize "$batch" "$fixed_checks"
+  authorize
   awk -F '\t' -v no_such_service="$no_such_service" -v anonymous_writes="$anonymous_writes" '
     FILENAME == "services" { if (!($0 in writable)) print; next }
     $1 == "acl" { is_operator = $2 == "true"; next }
@@ -110,6 +162,17 @@ for batch in tokens-*; do
     is_granted && proves_nothing { print $3 >>"wildcard"; next }
     is_granted { writable[$3] }' decisions services >remaining
   mv remaining services
+}
+
+: >wildcard
+plan_named_services distinct-tokens "$fixed_checks"
+remove_writable_services
+
+for batch in tokens-*; do
+  if [ ! -e "$batch" ] || [ ! -s services ]; then break; fi
+
+  plan_all_services "$batch" "$fixed_checks"
+  remove_writable_services
 done
 [ -s services ] || exit 0
 
@@ -118,8 +181,7 @@ sed 's/%/%25/g; s/ /%20/g; s/#/%23/g; s/?/%3F/g; s/&/%26/g; s/</%3C/g; s/>/%3E/g
 if [ "$anonymous_writes" = true ]; then sed -n 'h; s/\\"//g; /\\/{g; s/^/without-token /p;}' services; fi
 [ -s paths ] || exit 0
 
-token=$(cat "$CONSUL_HTTP_TOKEN_FILE")
-while read -r name; do format_request "catalog/service/$name" "$token"; done <paths | send_requests || :
+while read -r name; do format_request "catalog/service/$name" "$management_token"; done <paths | send_requests || :
 
 response_rows ServiceName Node ServiceID NodeMeta.external-node NodeMeta.external-source ServiceMeta.external-source \
   >instances || give_up 'unexpected response from the server'
