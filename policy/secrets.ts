@@ -1,3 +1,4 @@
+import { createSearch } from "../lib/util/text-search";
 import {
   asRecords,
   asString,
@@ -61,10 +62,11 @@ export function findLeakedSecrets(resources: readonly ResourceView[]): string[] 
     .filter(({ key }) => key !== "settings" && key !== "ca.pem")
     .flatMap(({ text }) => [text, ...extractJsonSecrets(text)])
     .filter((text) => text.length >= minSecretLength);
+  const findSecrets = createSearch(secrets);
 
   return resources.flatMap((resource) =>
     getPlaintextFields(resource)
-      .filter(({ text }) => secrets.some((secret) => text.includes(secret)))
+      .filter(({ text }) => findSecrets(text).length > 0)
       .map(({ key }) => `${key} of ${resource.name} contains one of this stack's secrets in plaintext`),
   );
 }

@@ -69,6 +69,7 @@ const hookTypes = ["BeforeCreate", "AfterCreate", "BeforeUpdate", "AfterUpdate",
  */
 export function recordResources(): RegisteredResource[] {
   const resources: RegisteredResource[] = [];
+  const urns = new Set<string>();
   const monitor = getMonitor() as unknown as ResourceMonitor;
   const registerResource = monitor.registerResource.bind(monitor);
 
@@ -77,10 +78,11 @@ export function recordResources(): RegisteredResource[] {
       if (!error && response && request.getType() !== "pulumi:pulumi:Stack") {
         const urn = response.getUrn();
         // The real engine rejects duplicate URNs, but the mock monitor does not.
-        if (resources.some((resource) => resource.urn === urn)) {
+        if (urns.has(urn)) {
           callback(new Error(`duplicate resource URN ${urn}`));
           return;
         }
+        urns.add(urn);
         resources.push(parseRequest(request, urn));
       }
       callback(error, response);

@@ -1,6 +1,7 @@
 // The stack writes to namespaces that it does not create. The provider would report a missing one only when its objects'
 // turn has come, which is after the servers have restarted.
 import { ClusterState } from "../../lib/update/cluster-state";
+import { groupBy } from "../../lib/util/collections";
 import { shellQuote } from "../../lib/util/escape";
 import { Settings } from "../../settings";
 import { createLog, isUpdating } from "../lifecycle";
@@ -26,9 +27,7 @@ export function createNamespacePreflight(cluster: ClusterAccess): Preflight | un
   const uses = listNamespaceUses(settings);
   if (uses.length === 0) return undefined;
 
-  const triggers = Object.fromEntries(
-    uses.map(({ namespace }) => [`namespace ${namespace}`, listUsesOf(namespace, settings)]),
-  );
+  const triggers = Object.fromEntries(groupBy(uses, ({ namespace }) => `namespace ${namespace}`));
   // A move changes no trigger. The cluster cannot be one, because another way to reach it would count as a change.
   return { triggers, check: (state, changed) => checkNamespaces(cluster, state, changed), runsInPreview: "always" };
 }

@@ -1,3 +1,5 @@
+import { createSearch } from "./text-search";
+
 /** Matches the JSON fields in which Consul reports UUIDs that are not credentials, such as node and accessor IDs. */
 const publicIdPattern =
   /"(?:ID|NodeID|AccessorID|CreateID|Address)":\s*"([0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12})"/g;
@@ -64,7 +66,8 @@ function createRedactor(texts: readonly string[], knownSecrets: readonly string[
   const publicIds = new Set(texts.flatMap(findPublicIds));
   for (const secret of secrets) publicIds.delete(secret);
 
-  return (text) => redactText(text, secrets, publicIds);
+  const findSecrets = createSearch(secrets);
+  return (text) => redactText(text, findSecrets(text), publicIds);
 }
 
 function redactText(text: string, secrets: readonly string[], publicIds: ReadonlySet<string>): string {

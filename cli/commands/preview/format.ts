@@ -1,5 +1,6 @@
 import { styleText } from "util";
 import { stringify } from "yaml";
+import { groupBy } from "../../../lib/util/collections";
 import { packaged } from "../../../lib/util/hints";
 import { parseUrn } from "../../../lib/util/urn";
 import type { Violation } from "../../../policy/rules";
@@ -111,28 +112,31 @@ function summarizeViolations(violations: readonly Violation[], paint: Paint): st
 
 /** Formats one line per resource, indented under its parent. With `full`, each is followed by its inputs. */
 function formatResourceTree(resources: readonly PreviewResource[], full: boolean, paint: Paint): string[] {
+  const byUrn = new Map(resources.map((resource) => [resource.urn, resource]));
+  const byParent = groupBy(resources, ({ options }) => options.parent);
+
   function formatSubtree(resource: PreviewResource, indent: string): string[] {
     const { urn, type, name, options, inputs } = resource;
 
     const details = [shortenType(type)];
     if (options.protect) details.push("protected");
-    const dependencies = listExplicitDependencies(resource, resources);
+    const dependencies = listExplicitDependencies(resource, { byUrn, byParent });
     if (dependencies.length > 0) details.push(`after ${joinWithAnd(dependencies)}`);
 
     const lines = [`${indent}${name} ${paint("dim", `(${details.join(", ")})`)}`];
     if (full && Object.keys(inputs).length > 0) lines.push(formatYaml(inputs).replace(/^(?=.)/gm, `${indent}    | `));
 
-    const children = listChildren(urn, resources);
+    const children = byParent.get(urn) ?? [];
     return [...lines, ...children.flatMap((child) => formatSubtree(child, `${indent}  `))];
   }
 
-  const urns = new Set(resources.map(({ urn }) => urn));
-  const roots = resources.filter(({ options }) => !urns.has(options.parent ?? ""));
+  const roots = resources.filter(({ options }) => !byUrn.has(options.parent ?? ""));
   return roots.flatMap((root) => formatSubtree(root, ""));
 }
 
-function listChildren(parentUrn: string, resources: readonly PreviewResource[]): PreviewResource[] {
-  return resources.filter(({ options }) => options.parent === parentUrn);
+interface ResourceIndex {
+  readonly byUrn: ReadonlyMap<string, PreviewResource>;
+  readonly byParent: ReadonlyMap<string | undefined, readonly PreviewResource[]>;
 }
 
 /**
@@ -140,15 +144,17 @@ function listChildren(parentUrn: string, resources: readonly PreviewResource[]):
  * resource depends on every child of a component, the component is listed instead of its children and their
  * dependencies.
  */
-function listExplicitDependencies({ options }: PreviewResource, resources: readonly PreviewResource[]): string[] {
+function listExplicitDependencies({ options }: PreviewResource, { byUrn, byParent }: ResourceIndex): string[] {
   const { dependsOn = [], inputDependencies = {} } = options;
   const names: string[] = [];
   const impliedUrns = new Set(Object.values(inputDependencies).flat());
 
-  for (const component of resources) {
-    const children = listChildren(component.urn, resources);
-    const dependsOnAllChildren = children.length > 1 && children.every(({ urn }) => dependsOn.includes(urn));
-    if (!dependsOnAllChildren) continue;
+  const dependenciesByParent = groupBy(new Set(dependsOn), (urn) => byUrn.get(urn)?.options.parent ?? "");
+  for (const parent of [...dependenciesByParent.keys()].sort()) {
+    const component = byUrn.get(parent);
+    const children = byParent.get(parent) ?? [];
+    const dependsOnAllChildren = children.length > 1 && children.length === dependenciesByParent.get(parent)?.length;
+    if (component === undefined || !dependsOnAllChildren) continue;
 
     names.push(component.type.endsWith("Servers") ? "the servers" : `all of ${component.name}`);
     for (const child of children) {

@@ -14,6 +14,7 @@ import { projectDir } from "../../project/paths";
 import { readStackFile } from "../../project/stack-file";
 import { listSecretSettings } from "../../redaction/known-secrets";
 import { listSecretForms } from "../../../lib/util/redact";
+import { createSearch } from "../../../lib/util/text-search";
 import { formatUnresolvedSettings, formatYaml, Preview, PreviewResource, ResourceDiff } from "./format";
 import { formatGoldenFile, readGoldenFile } from "./golden-files";
 import { findUserProgram, runUserProgram } from "../../offline/user-program";
@@ -87,7 +88,9 @@ function listSecrets(run: FixtureRun): string[] {
 }
 
 function parseResources(json: string, secrets: readonly string[]): PreviewResource[] {
-  const mask = (text: string) => secrets.reduce((masked, secret) => masked.replaceAll(secret, "[secret]"), text);
+  const findSecrets = createSearch(secrets);
+  const mask = (text: string) =>
+    findSecrets(text).reduce((masked, secret) => masked.replaceAll(secret, "[secret]"), text);
   const { resources } = JSON.parse(json) as { resources: PreviewResource[] };
 
   return resources.map((resource) => mapStrings(decodeInputs(resource), mask) as PreviewResource);
