@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import { defineCommand, formatExamples, Subcommand, throwAsUsageError } from "../../framework/command";
-import { resolveStack, withDeploymentOptions, withStackArgument } from "../../framework/options";
+import { resolveAndPrintStack, resolveStack, withDeploymentOptions, withStackArgument } from "../../framework/options";
 import { formatSecret } from "./format";
 
 const examples = formatExamples(
@@ -17,7 +17,7 @@ export const secretCommand: Subcommand = defineCommand(
       .addHelpText("after", examples),
 
   async ({ args: [name], options, write }) => {
-    const stack = await resolveStack(undefined, options.stack);
+    const stack = await (options.stack === undefined ? resolveAndPrintStack : resolveStack)(undefined, options.stack);
     const { readOutputs } = await import("../../deployment/stack");
 
     const outputs = await readOutputs(stack, options).catch(throwAsUsageError);

@@ -1,6 +1,9 @@
-import { deepEqual, match } from "assert/strict";
-import { delimiter } from "path";
+import { deepEqual, equal, match } from "assert/strict";
+import { execFile } from "child_process";
+import { delimiter, join } from "path";
+import { promisify } from "util";
 import { secretCommand } from "../../../../cli/commands/secret/command";
+import { programDir } from "../../../../cli/project/paths";
 import { stackConfig } from "../../../../cli/project/stack-file";
 import { unknownValue } from "../../../../components/pulumi/decrypted-state";
 import { outputsVersion, secretOutputs } from "../../../../stacks/outputs";
@@ -34,6 +37,17 @@ describe("the secret command", () => {
 
       deepEqual({ code, stdout }, { code: 0, stdout: '["value"]\n' }, stderr);
     }
+  });
+
+  it("names the selected stack on standard error", async () => {
+    const selected = 'case "$*" in *--show-name*) echo acme/consul/prod; exit ;; esac';
+    fakePulumi(directory, stackConfig("prod"), { outputsVersion, managementToken: "value" }, selected);
+
+    const args = [join(programDir, "cli/bin.js"), "secret", "managementToken"];
+    const { stdout, stderr } = await promisify(execFile)(process.execPath, args, { cwd: programDir });
+
+    equal(stdout, "value\n");
+    match(stderr, /^Selected stack: acme\/\S*prod$/m);
   });
 
   it("prints the tokens of applications as JSON, or one of them as text", async () => {
