@@ -4,6 +4,7 @@ import { aclOwners } from "../../../lib/consul/acl/objects";
 import { applyAclObjects } from "../../../lib/consul/commands";
 import { connectToApi, hasStatus } from "../../../lib/kubernetes/api";
 import type { KubectlOptions } from "../../../lib/kubernetes/kubectl";
+import { findConsul } from "../../../lib/kubernetes/pod";
 import { podLayout } from "../../../lib/pod/pod";
 import { getRolloutTarget, RolloutTarget } from "../../../lib/consul/versions/upgrade";
 import { listStored, readNamespace } from "../../../lib/update/cluster-state";
@@ -22,7 +23,11 @@ import {
   readStatefulSet,
   StatefulSetRef,
 } from "../../../lib/update/server-pods/stateful-set";
-import { checkTemplateDrift, DeclaredMetadata } from "../../../lib/update/server-pods/template-drift";
+import {
+  checkTemplateDrift,
+  checkTemplateOverwrite,
+  DeclaredMetadata,
+} from "../../../lib/update/server-pods/template-drift";
 import { changesVersion, withRunningVersion } from "../../../lib/update/server-pods/running-version";
 import { checkLiveCluster, listCheckedValues, repairManagementToken } from "../../../lib/update/servers";
 import { steps } from "../../../lib/update/steps";
@@ -123,11 +128,15 @@ export class PodRollout {
       lock: update.lock,
       check: async (args) => checkTargetChange(update, await readStored(args)),
       apply: async (args) => {
-        const specs = await resolveOutput(pulumi.output<unknown>([args.oldInputs?.spec, args.newInputs?.spec]));
-        const [before, after] = specs as (V1StatefulSetSpec | undefined)[];
+        const specs = pulumi.output<unknown>([args.oldInputs?.spec, args.oldOutputs?.spec, args.newInputs?.spec]);
+        const [before, applied, after] = (await resolveOutput(specs)) as (V1StatefulSetSpec | undefined)[];
+
+        const ref = await this.connect(args.oldOutputs);
+        if (ref) await checkTemplateOverwrite(ref, applied?.template, after?.template);
 
         await prepareStatefulSetUpdate(update, await readStored(args), {
-          ref: await this.connect(args.oldOutputs),
+          ref,
+          image: findConsul(after?.template?.spec?.containers)?.image,
           changesTemplate: stableJson([before?.template]) !== stableJson([after?.template]),
           changesCount: before?.replicas !== after?.replicas,
         });

@@ -14,6 +14,7 @@ import { skipsAllServers } from "../hosts";
 import { prepareRotation } from "../rotation";
 import { runStep } from "../run";
 import { hasNoContainer } from "../server-pods/pod-state";
+import { findNewerRunningVersion } from "../server-pods/running-version";
 import { readServerPods, StatefulSetRef } from "../server-pods/stateful-set";
 import { beginUpdate } from "../servers";
 import { steps } from "../steps";
@@ -42,6 +43,8 @@ export function checkTargetChange({ settings }: RemoteUpdate, deployed: Deployed
 export interface StatefulSetChange {
   /** Undefined under Pulumi's mocks, which have no cluster. */
   readonly ref: StatefulSetRef | undefined;
+  /** The desired image of Consul's container. */
+  readonly image?: string | undefined;
   readonly changesTemplate: boolean;
   readonly changesCount: boolean;
 }
@@ -54,7 +57,7 @@ export interface StatefulSetChange {
 export async function prepareStatefulSetUpdate(
   update: RemoteUpdate,
   deployed: Deployed,
-  { ref, changesTemplate, changesCount }: StatefulSetChange,
+  { ref, image, changesTemplate, changesCount }: StatefulSetChange,
 ): Promise<void> {
   await update.lock?.take();
   await beginUpdate(update, deployed);
@@ -65,6 +68,9 @@ export async function prepareStatefulSetUpdate(
   await prepareRotation(update, deployed);
 
   const pods = ref === undefined ? [] : await readServerPods(ref);
+  const newerVersion = findNewerRunningVersion(pods, { version: update.settings.version, image });
+  if (newerVersion !== undefined) checkTargetChange(update, { ...deployed, "consul-version": newerVersion });
+
   const down = pods.find(hasNoContainer)?.name;
   const upgrade = { deployedVersion: deployed["consul-version"], directory: serverSnapshotDirs.kubernetes, down };
   await runStep(update, steps.takeUpgradeSnapshot, upgrade);

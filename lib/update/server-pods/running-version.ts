@@ -46,6 +46,20 @@ export async function withRunningVersion(
   return version === undefined ? deployed : { ...deployed, "consul-version": version };
 }
 
+/**
+ * Finds a version that someone has set with kubectl, which the StatefulSet's annotations do not record.
+ * @returns undefined if no running pod has a newer image, or if the desired image is not tagged with Consul's version
+ */
+export function findNewerRunningVersion(
+  pods: readonly ServerPod[],
+  desired: { readonly version: string; readonly image: string | undefined },
+): string | undefined {
+  if (parseImageVersion(desired.image) !== desired.version) return undefined;
+
+  const versions = pods.filter((pod) => !hasNoContainer(pod)).map(readVersion);
+  return versions.find((version) => version !== undefined && isNewer(version, desired.version));
+}
+
 /** The version that has written the servers' data, as far as a downgrade is concerned. Undefined if that is unknown. */
 async function findVersionOfData(
   ref: StatefulSetRef,
@@ -82,9 +96,13 @@ function hasStarted({ object }: ServerPod): boolean {
   return state?.running !== undefined || state?.terminated !== undefined || restartCount > 0;
 }
 
-/** The Consul version in a pod's image tag. Undefined if the tag is not a version. */
 function readVersion({ object }: ServerPod): string | undefined {
-  return /:(\d+\.\d+\.\d+)(@|$)/.exec(findConsul(object?.spec.containers)?.image ?? "")?.[1];
+  return parseImageVersion(findConsul(object?.spec.containers)?.image);
+}
+
+/** The Consul version in an image's tag. Undefined if the tag is not a version. */
+function parseImageVersion(image = ""): string | undefined {
+  return /:(\d+\.\d+\.\d+)(@|$)/.exec(image)?.[1];
 }
 
 /** Undefined unless all versions are known and equal. */

@@ -176,6 +176,66 @@ describe("PodRollout", () => {
     });
   });
 
+  describe("before the provider writes a template", () => {
+    const applied = { revision: "a", image: "hashicorp/consul:1.22.3" };
+    const edited = { revision: "a", image: "hashicorp/consul:1.22.9" };
+    const changed = { ...applied, revision: "b" };
+    let apiServer: FakeApiServer;
+
+    beforeEach(async () => (apiServer = await pods.listen()));
+    afterEach(() => apiServer.close());
+
+    type Templates = Record<"stored" | "live" | "desired", FakeServerPods["template"]>;
+
+    async function runHook({ stored, live, desired }: Templates): Promise<void> {
+      const annotations = { "consul-version": "1.22.3" };
+      const metadata = { name: "consul-server", namespace: "consul", uid: "1", annotations };
+      const render = async (template: FakeServerPods["template"]): Promise<object> => {
+        pods.template = template;
+        return { metadata, spec: (await readStatefulSet(pods.ref)).spec };
+      };
+      const [old, newInputs] = [await render(stored), await render(desired)];
+      pods.template = live;
+
+      const hook = createRollout({ kubeconfig: apiServer.kubeconfig }).createUpdateHook("consul-server-step");
+      await hook.callback({ urn: "", id: "", name: "", type: "", oldInputs: old, oldOutputs: old, newInputs });
+    }
+
+    it("fails if that would revert `kubectl set image`, also if only the StatefulSet's annotations change", async () => {
+      for (const desired of [changed, applied]) {
+        await rejects(runHook({ stored: applied, live: edited, desired }), /changed outside Pulumi[^]*--refresh/);
+      }
+    });
+
+    it("rejects the downgrade of an edited pod, also after a refresh", async () => {
+      pods.set(1, edited);
+
+      for (const live of [edited, applied]) {
+        await rejects(runHook({ stored: live, live, desired: changed }), /downgrade Consul from 1\.22\.9 to 1\.22\.3/);
+      }
+    });
+
+    it("lets a refresh revert an image that no pod runs", async () => {
+      pods.set(1, { ...edited, state: "no image" });
+
+      await runHook({ stored: edited, live: edited, desired: applied });
+    });
+
+    it("does not take the tag of a custom image for Consul's version", async () => {
+      const custom = { revision: "a", image: "example/consul-hardened:5.0.0" };
+      pods.set(1, custom);
+
+      await runHook({ stored: custom, live: custom, desired: { ...custom, revision: "b" } });
+    });
+
+    it("accepts a revert after `kubectl rollout undo`, and a change after `kubectl rollout restart`", async () => {
+      await runHook({ stored: changed, live: applied, desired: applied });
+
+      const restarted = { ...applied, annotations: { "kubectl.kubernetes.io/restartedAt": "1" } };
+      await runHook({ stored: applied, live: restarted, desired: changed });
+    });
+  });
+
   describe("after the provider has applied a template", () => {
     const applied = { revision: "b", image: "hashicorp/consul:1.22.3", annotations: { team: "platform" } };
     const drift = /changed outside Pulumi[^]*pulumi up --refresh/;
