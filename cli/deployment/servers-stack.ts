@@ -38,6 +38,12 @@ export async function readServersStack(stack: Stack): Promise<Stack> {
 
 type Config = Readonly<Record<string, string>>;
 
+export type OnUnreadable = (reference: string, error: unknown) => undefined;
+
+const rethrow: OnUnreadable = (_, error) => {
+  throw error;
+};
+
 /** The parts of a stack file that can hide whose agents it has, or what runs beside them. */
 const hidesAgents = /^(environment|consul:(serversStack|agents|apps|logins))$/;
 
@@ -45,11 +51,16 @@ const hidesAgents = /^(environment|consul:(serversStack|agents|apps|logins))$/;
  * Returns the deployed stacks of this project that name `servers` in `consul:serversStack`. They are in the organization
  * of `servers`: another one's stack of the same name has the same stack file, which therefore says nothing about it.
  * @param isRelevant selects among them by their config, because reading a stack is slow and needs its passphrase
+ * @param onUnreadable unless it throws, which is the default, a stack that cannot be read is left out
  */
-export async function readAgentStacks(servers: Stack, isRelevant?: (config: Config) => boolean): Promise<Stack[]> {
+export async function readAgentStacks(
+  servers: Stack,
+  isRelevant?: (config: Config) => boolean,
+  onUnreadable: OnUnreadable = rethrow,
+): Promise<Stack[]> {
   if (servers.settings.servers?.platform === "local") return [];
 
-  const names = await selectAgentStacks(servers, listStackNames(), isRelevant);
+  const names = await selectAgentStacks(servers, listStackNames(), isRelevant, onUnreadable);
   if (names.length === 0) return [];
 
   const organization = getOrganizationOfStack(formatReference(servers));
@@ -58,20 +69,28 @@ export async function readAgentStacks(servers: Stack, isRelevant?: (config: Conf
   const deployed = listed.filter(({ resourceCount = 0 }) => resourceCount > 0).map(({ name }) => getNameOfStack(name));
 
   const references = names.filter((name) => deployed.includes(name)).map((name) => getSibling(servers, name));
-  return Promise.all(references.map((reference) => readStack(reference)));
+  const stacks = await Promise.all(
+    references.map((reference) => readStack(reference).catch((error: unknown) => onUnreadable(reference, error))),
+  );
+  return stacks.filter((stack) => stack !== undefined);
 }
 
 /**
  * Returns those of the stack files whose stack names `servers` in `consul:serversStack`.
- * @throws if a file is invalid, or if it depends on Pulumi to tell and Pulumi fails
+ * @param onUnreadable called if a file is invalid, or if it depends on Pulumi to tell and Pulumi fails
  */
 export async function selectAgentStacks(
   servers: Stack,
   names: readonly string[],
   isRelevant: (config: Config) => boolean = () => true,
+  onUnreadable: OnUnreadable = rethrow,
 ): Promise<string[]> {
   const otherNames = names.filter((name) => name !== servers.name);
-  const configs = await Promise.all(otherNames.map((name) => readAgentsConfig(servers, name)));
+  const configs = await Promise.all(
+    otherNames.map((name) =>
+      readAgentsConfig(servers, name).catch((error: unknown) => onUnreadable(getSibling(servers, name), error)),
+    ),
+  );
 
   return otherNames.filter((_, index) => {
     const config = configs[index] ?? {};

@@ -44,6 +44,20 @@ export interface Plan {
   };
 }
 
+/** Shows warnings with the last step, and again when the operation has ended. */
+export function addWarnings(plan: Plan, warnings: readonly string[]): Plan {
+  const last = plan.steps.at(-1);
+  if (warnings.length === 0) return plan;
+
+  return {
+    ...plan,
+    steps: plan.steps.map((step) =>
+      step === last ? { ...step, warnings: [...(step.warnings ?? []), ...warnings] } : step,
+    ),
+    conclusion: [plan.conclusion, ...warnings.map((warning) => `warning: ${warning}`)].join("\n"),
+  };
+}
+
 export function formatPlan({ title, steps }: Plan): string {
   const lines = steps.flatMap((step, index) => [
     `  ${index + 1}. ${step.title}`,

@@ -1,7 +1,7 @@
 import { createDeployment, Deployment } from "../deployment/deployment";
 import { describeReverts, findReverts } from "../deployment/generations";
 import { formatDeployHint, formatReference } from "../deployment/hints";
-import { readAgentStacks } from "../deployment/servers-stack";
+import { OnUnreadable, readAgentStacks } from "../deployment/servers-stack";
 import type { Stack } from "../deployment/stack";
 import { showProgress } from "../framework/output";
 import { Edit, formatEdit } from "../project/edit-stack-file";
@@ -41,13 +41,36 @@ function assertNotReverted(deployment: Stack): void {
  * Opens the stack of the servers, then the stacks of their agents.
  * @param selected the stack that the user named, which is one of those
  */
-export async function openTargets(servers: Deployment, selected: Deployment): Promise<DeployTargets> {
-  const agentStacks = await readAgentStacks(servers);
+export async function openTargets(
+  servers: Deployment,
+  selected: Deployment,
+  onUnreadable?: OnUnreadable,
+): Promise<DeployTargets> {
+  const agentStacks = await readAgentStacks(servers, undefined, onUnreadable);
   const agents = agentStacks.map((agentStack) => createDeployment(agentStack, servers.options));
   // A program of the user's own has no stack file in which to find it.
   if (selected !== servers && !agents.map(formatReference).includes(formatReference(selected))) agents.push(selected);
 
   return [await openTarget(servers), ...(await Promise.all(agents.map(openTarget)))];
+}
+
+/**
+ * Like `openTargets`, for a change of the servers' addresses. Agents keep working until they are deployed, so a stack
+ * that cannot be read must not block a repair.
+ * @returns a warning for each such stack, too
+ */
+export async function openReadableTargets(
+  servers: Deployment,
+  selected: Deployment,
+): Promise<{ targets: DeployTargets; warnings: string[] }> {
+  const warnings: string[] = [];
+  const targets = await openTargets(servers, selected, (reference, error) => {
+    warnings.push(
+      `${reference} is neither checked nor deployed. If it has agents of ${servers.name}, deploy it afterwards, so ` +
+        `that they get the servers' addresses. Cause: ${(error as Error).message}`,
+    );
+  });
+  return { targets, warnings: warnings.sort() };
 }
 
 /** An operation deploys whole stacks, which must not carry along a change that nobody has reviewed. */

@@ -273,6 +273,26 @@ describe("two stacks on Pulumi Cloud, in another organization than the user's de
     match(text, /cannot read the settings of acme\/prod-agents, which may have agents of prod-servers/);
   });
 
+  for (const keys of [["consul:serversStack"], []]) {
+    const stack = keys.length > 0 ? "a stack that may have its agents" : "its agents' stack";
+
+    itInAcme(`moves a server although it cannot open the environment of ${stack}, and says so`, async () => {
+      moveToEnvironment(agents, ...keys);
+      service.environments.delete(`acme/consul/${agents}`);
+      const { config } = parse(readFile(servers)) as {
+        config: { "consul:servers": { nodes: Record<string, string>[] } };
+      };
+      const { address = "", zone, vswitchId } = config["consul:servers"].nodes[0] ?? {};
+      const placement = `--address ${address.replace(/\d+$/, "77")} --zone ${zone} --vswitch ${vswitchId}`;
+
+      const text = await project.expectSuccess(
+        `${cli} server replace consul-2 ${placement} --stack acme/${servers} --dry-run`,
+      );
+
+      match(text, /deploy prod-servers\n +warning: acme\/prod-agents is neither checked nor deployed/);
+    });
+  }
+
   /** Runs a command that must exit with 2, and leave the stack files and the stacks as they are. */
   async function expectNoChange(args: string): Promise<string> {
     const files = [servers, agents].map(readFile);

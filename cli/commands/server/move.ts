@@ -6,8 +6,14 @@ import { createDeployment, Deployment, openServersDeployment } from "../../deplo
 import { formatReference } from "../../deployment/hints";
 import { createUnknownServerError } from "../../deployment/servers/hosts";
 import { createDeployStep } from "../../operation/deploy-step";
-import type { Plan, Step } from "../../operation/steps";
-import { assertDeployed, formatTargets, getFileName, openTargets, DeployTargets } from "../../operation/targets";
+import { addWarnings, Plan, Step } from "../../operation/steps";
+import {
+  assertDeployed,
+  formatTargets,
+  getFileName,
+  openReadableTargets,
+  DeployTargets,
+} from "../../operation/targets";
 import { findChangedSettings } from "../../pipeline/deployed-settings";
 import { Edit, formatEdit } from "../../project/edit-stack-file";
 import { projectDir } from "../../project/paths";
@@ -55,7 +61,7 @@ export async function planMove(selected: Deployment, server: string, placement: 
   const moved = createEditedDeployment(deployment, raw, firstEdits);
   if (mustLeave) await assertDeletable(unmoved, [server]);
 
-  const targets = await openTargets(deployment, selected);
+  const { targets, warnings } = await openReadableTargets(deployment, selected);
   const isNew = placementEdits.length > 0 && !isSkipped;
   const mustBeDeployed = isNew && deployment.component === undefined;
   // An upgrade of this package changes resources too, and the repair of a failed server cannot wait for its rollout.
@@ -76,12 +82,14 @@ export async function planMove(selected: Deployment, server: string, placement: 
 
   if (deployment.component !== undefined) {
     if (mustLeave) steps.push(createUnprotectStep(move));
-    return { title, steps, conclusion: describeProgramEdits(deployment, await listInstructions(move)) };
+    const conclusion = describeProgramEdits(deployment, await listInstructions(move));
+    return addWarnings({ title, steps, conclusion }, warnings);
   }
 
   if (mustCreate) steps.push(createRecreateStep(move));
   steps.push(createAnnounceStep(move));
-  return { title, steps, conclusion: `Moved ${server} to ${destination}. Commit ${getFileName(deployment)}.` };
+  const conclusion = `Moved ${server} to ${destination}. Commit ${getFileName(deployment)}.`;
+  return addWarnings({ title, steps, conclusion }, warnings);
 }
 
 /** If the zone returns during a move, the old instance rejoins although the settings have the new address. */

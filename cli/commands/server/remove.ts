@@ -5,8 +5,14 @@ import { runOnAnyHost } from "../../../lib/transport/transport";
 import { Deployment, openServersDeployment } from "../../deployment/deployment";
 import { createUnknownServerError } from "../../deployment/servers/hosts";
 import { createDeployStep } from "../../operation/deploy-step";
-import type { Plan, Step } from "../../operation/steps";
-import { assertDeployed, formatTargets, getFileName, openTargets, DeployTargets } from "../../operation/targets";
+import { addWarnings, Plan, Step } from "../../operation/steps";
+import {
+  assertDeployed,
+  formatTargets,
+  getFileName,
+  openReadableTargets,
+  DeployTargets,
+} from "../../operation/targets";
 import { Edit, formatEdit } from "../../project/edit-stack-file";
 import { assertDeletable, createRefundSteps, needsRefresh } from "./billing";
 import { createGate } from "./guards";
@@ -30,7 +36,7 @@ export async function planRemoval(selected: Deployment, servers: readonly string
   await assertDeletable(deployment, servers);
 
   const membership = await readMembership(deployment);
-  const targets = await openTargets(deployment, selected);
+  const { targets, warnings } = await openReadableTargets(deployment, selected);
   if (!isNew) await assertRemovalStarted(deployment, targets, membership, servers);
   else if (deployment.component === undefined) await assertDeployed(targets);
 
@@ -43,15 +49,12 @@ export async function planRemoval(selected: Deployment, servers: readonly string
     if (getPlatform(deployment).hasInstances) steps.push(createUnprotectStep(targets, servers));
     const flags = needsRefresh(deployment) ? ", with --refresh" : "";
     const instructions = [...edits.map(formatEdit), `Deploy ${formatTargets(targets)}${flags}.`];
-    return {
-      title,
-      steps,
-      conclusion: `${names} have left the cluster. ${describeProgramEdits(deployment, instructions)}`,
-    };
+    const conclusion = `${names} have left the cluster. ${describeProgramEdits(deployment, instructions)}`;
+    return addWarnings({ title, steps, conclusion }, warnings);
   }
 
   steps.push(createDeletionStep(remaining, targets, servers, edits));
-  return { title, steps, conclusion: `Removed ${names}. Commit ${getFileName(deployment)}.` };
+  return addWarnings({ title, steps, conclusion: `Removed ${names}. Commit ${getFileName(deployment)}.` }, warnings);
 }
 
 function listRemovalEdits(deployment: Deployment, raw: RawSettings, servers: readonly string[]): Edit[] {
