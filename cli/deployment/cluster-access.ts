@@ -1,8 +1,10 @@
 import { getKubeconfig } from "../../lib/alicloud/ack-queries";
 import { createCloudApi } from "../../lib/alicloud/api";
 import type { CloudConfig } from "../../lib/alicloud/config";
+import { connectToApi } from "../../lib/kubernetes/api";
 import { AckContext, findAckContext, findActiveContext, listCaCertificates } from "../../lib/kubernetes/kubeconfig";
 import type { KubectlOptions } from "../../lib/kubernetes/kubectl";
+import { showProgress } from "../framework/output";
 
 /** The settings of `consul:cluster` that say how to reach the cluster. */
 type ClusterLocation = KubectlOptions & {
@@ -15,8 +17,8 @@ const confirmationTimeoutMs = 5_000;
 
 /**
  * Decides how a command reaches a stack's Kubernetes cluster. For an ACK cluster, a context in the user's kubeconfig
- * comes first, because it may use a private endpoint, but only if it is known to be that cluster. Otherwise ACK supplies
- * the kubeconfig, as for `pulumi up`.
+ * comes first, because it may use a private endpoint, but only if it is known to be that cluster and works. Otherwise
+ * ACK supplies the kubeconfig, as for `pulumi up`.
  * @param context the value of `--context`
  */
 export async function resolveClusterAccess(
@@ -36,7 +38,8 @@ export async function resolveClusterAccess(
 
   try {
     const issued = await getKubeconfig(createCloudApi(cloud, limits), ackClusterId, { privateEndpoint });
-    return { namespace, ...(own && isSameCluster(own, issued) ? own.access : { kubeconfig: issued }) };
+    const usesOwn = own !== undefined && isSameCluster(own, issued) && (await canListPods(own, namespace));
+    return { namespace, ...(usesOwn ? own.access : { kubeconfig: issued }) };
   } catch (cause) {
     if (fallback) return { namespace, ...fallback };
 
@@ -56,6 +59,19 @@ function findOwnContext(ackClusterId: string): AckContext | undefined {
   } catch {
     // ACK's kubeconfig works even if the user's own is invalid.
     return undefined;
+  }
+}
+
+/** A kubeconfig that was downloaded once may have expired or been revoked. Says so if the context does not work. */
+async function canListPods({ access }: AckContext, namespace: string): Promise<boolean> {
+  try {
+    const api = await connectToApi(access);
+    await api("GET", `/api/v1/namespaces/${namespace}/pods?limit=1`);
+    return true;
+  } catch (error) {
+    const { message } = error as Error;
+    showProgress(`warning: your context ${access.context} does not work (${message}). Using the kubeconfig from ACK`);
+    return false;
   }
 }
 

@@ -12,6 +12,7 @@ import { stringify } from "yaml";
 import { prodOutputs } from "../../cli/offline/fixtures";
 import { programDir } from "../../cli/project/paths";
 import { stackConfig } from "../../cli/project/stack-file";
+import { reservePorts } from "../../cli/tools/ports";
 import { connectToApi } from "../../lib/kubernetes/api";
 import { forwardPort } from "../../lib/kubernetes/kubectl";
 import { shellQuote } from "../../lib/util/escape";
@@ -29,6 +30,9 @@ const ownContext = `272-${ackClusterId}`;
 /** Each request, as the name of the server and the credential that it received. */
 const requests: string[] = [];
 
+/** The status of every response to these credentials. */
+const rejections: Readonly<Record<string, number>> = { "Bearer expired": 401, "Bearer revoked": 403 };
+
 /** Starts an API server that has no pods, and returns its entry in a kubeconfig. */
 async function startApiServer(name: string) {
   const { key, cert } = await createCertificate(["localhost"]);
@@ -44,8 +48,9 @@ async function startApiServer(name: string) {
       "/api/v1": { kind: "APIResourceList", resources: [{ name: "pods", kind: "Pod", namespaced: true }] },
       "/api/v1/namespaces/consul/pods": { apiVersion: "v1", kind: "PodList", items: [] },
     };
-    response.writeHead(path in responses ? 200 : 403, { "content-type": "application/json" });
-    response.end(JSON.stringify(responses[path] ?? {}));
+    const status = rejections[credential ?? ""] ?? (path in responses ? 200 : 403);
+    response.writeHead(status, { "content-type": "application/json" });
+    response.end(JSON.stringify(status === 200 ? responses[path] : {}));
   });
   await once(server.listen(0, "127.0.0.1").unref(), "listening");
 
@@ -145,6 +150,22 @@ describe("a user's kubeconfig", () => {
     it("uses ACK's kubeconfig if a merge has pointed the context at another cluster", async () => {
       deepEqual((await exec({ merged: await flatten() })).reached, ["second Bearer from-ack"]);
       deepEqual((await exec({ merged: own(first) })).reached, ["second Bearer from-ack"]);
+    });
+
+    it("uses ACK's kubeconfig if the context has expired, was revoked or cannot be reached, and says so", async () => {
+      const unused = await reservePorts();
+      const kubeconfigs = [
+        createKubeconfig(ownContext, second, { token: "expired" }),
+        createKubeconfig(ownContext, second, { token: "revoked" }),
+        own({ ...second, server: `https://127.0.0.1:${unused.ports[0]}` }),
+      ];
+
+      for (const kubeconfig of kubeconfigs) {
+        const { reached, output } = await exec({ kubeconfig });
+        equal(reached.at(-1), "second Bearer from-ack", output);
+        match(output, /your context 272-\w+ does not work .* Using the kubeconfig from ACK/);
+      }
+      await unused.release();
     });
 
     it("reaches no cluster if that may have happened and ACK cannot be queried", async () => {
@@ -285,6 +306,7 @@ describe("a user's kubeconfig", () => {
       "with names that YAML 1.1 reads as a date or a number": () =>
         render().replaceAll(": dev", ": 2026-10-01").replaceAll(": kubernetes", ": e2"),
       "with a merge key": () => render().replace("token: own", "<<: { token: own }"),
+      "with 150 aliases of one anchor": () => `${render()}a: &a {}\nb: [${Array(150).fill("*a").join(", ")}]\n`,
       "with a repeated key": () => `current-context: old\n${render()}`,
       "with a second document": () => `${render()}---\n${render(first)}`,
       "with yes for true": () =>
