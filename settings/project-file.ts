@@ -2,7 +2,7 @@ import { existsSync, readFileSync } from "fs";
 import { basename, extname, join } from "path";
 import { Document } from "yaml";
 import { decodeText, toUnixLineEndings } from "../lib/util/text";
-import { parseYamlDocuments } from "../lib/util/yaml";
+import { maxAliasCount, parseYamlDocuments } from "../lib/util/yaml";
 
 /** In the order in which Pulumi tries them. A project's stack files have the same extension. */
 const projectFileNames = ["Pulumi.json", "Pulumi.yaml", "Pulumi.yml"];
@@ -40,7 +40,7 @@ export function readPulumiFile(file: string): {
   environment?: unknown;
   options?: { refresh?: unknown };
 } {
-  return (parsePulumiDocuments(file)[0]?.toJS() as object | null | undefined) ?? {};
+  return (parsePulumiDocuments(file)[0]?.toJS({ maxAliasCount }) as object | null | undefined) ?? {};
 }
 
 export function parsePulumiDocuments(file: string): Document.Parsed[] {

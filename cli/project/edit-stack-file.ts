@@ -2,6 +2,7 @@ import { existsSync, mkdirSync, readFileSync, realpathSync, renameSync, statSync
 import { dirname, join } from "path";
 import { isDeepStrictEqual } from "util";
 import { parse } from "yaml";
+import { maxAliasCount } from "../../lib/util/yaml";
 import { decodeValidText } from "../../lib/util/text";
 import { projectDir } from "./paths";
 import { getStackFileName, readProject, resolvePulumiFile } from "./stack-file";
@@ -82,7 +83,7 @@ function applyEdit(text: string, { path: [setting, ...path], value }: Edit, dire
 }
 
 function parseTree(text: string): Tree {
-  return toTree(parse(text, { merge: true, logLevel: "error" }) ?? {});
+  return toTree(parse(text, { merge: true, maxAliasCount, logLevel: "error" }) ?? {});
 }
 
 /** Copies a value, so that aliases no longer share their anchor's object. */

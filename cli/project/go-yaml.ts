@@ -1,7 +1,7 @@
 import { Document, LineCounter, Scalar, ScalarTag, visit } from "yaml";
 import { isNestedTooDeeply, nestingError } from "../../lib/util/nesting";
 import { decodeValidText, toUnixLineEndings } from "../../lib/util/text";
-import { parseYamlDocuments } from "../../lib/util/yaml";
+import { maxAliasCount, parseYamlDocuments } from "../../lib/util/yaml";
 
 // Parses YAML the way the Pulumi CLI does, which uses Go's gopkg.in/yaml.v3. The rules and their sources are in
 // docs/contributing/assumptions/pulumi.md#stack-files.
@@ -73,7 +73,7 @@ export function parseGoYaml(bytes: Uint8Array): YamlValue {
   if (error) throw new Error(error.message);
   rejectYaml12Syntax(document, lineCounter);
 
-  const value: unknown = document.toJS({ mapAsMap: true, maxAliasCount: 10_000 });
+  const value: unknown = document.toJS({ mapAsMap: true, maxAliasCount });
   // Aliases can add levels, or form a cycle.
   if (isNestedTooDeeply(value)) throw new Error(nestingError);
   return stringifyKeys(value);

@@ -3,6 +3,7 @@ import { existsSync, readFileSync } from "fs";
 import { homedir } from "os";
 import { delimiter, dirname, join, resolve } from "path";
 import { parseAllDocuments, Schema } from "yaml";
+import { maxAliasCount } from "../util/yaml";
 import { decodeText, toUnixLineEndings } from "../util/text";
 
 interface ClusterEntry {
@@ -177,7 +178,7 @@ function parseDocument(text: string): Kubeconfig {
   const [error] = document?.errors ?? [];
   if (error) throw new Error(`cannot read the kubeconfig: ${error.message.split("\n")[0]}`);
 
-  return (document?.toJS() ?? {}) as Kubeconfig;
+  return (document?.toJS({ maxAliasCount }) ?? {}) as Kubeconfig;
 }
 
 function readCaBundle(cluster: ClusterEntry, directory: string): string {

@@ -9,6 +9,9 @@ type Options = Omit<NonNullable<ConstructorParameters<typeof Composer>[0]>, "uni
   readonly identifyKey?: (key: Scalar) => unknown;
 };
 
+/** For `toJS`. The library's default rejects a file in which more than 100 entries share an anchor. */
+export const maxAliasCount = 10_000;
+
 /**
  * Parses every document. Syntax errors are in a document's `errors`, with their position in `linePos` and the message.
  * @throws if the text is nested too deeply

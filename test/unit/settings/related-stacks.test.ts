@@ -27,6 +27,16 @@ describe("findRelatedContentsFolders", () => {
     deepEqual(find("other", { servers: { addresses: ["s2"] } }), ["legacy"]);
   });
 
+  it("reads a stack file in which 150 applications share an anchor", () => {
+    const root = join(project, "anchors");
+    const apps = Array.from({ length: 150 }, () => "*shared").join(", ");
+    writeFiles(root, {
+      "Pulumi.a.yaml": `shared: &shared { contents: x }\nconfig:\n  consul:serversStack: prod\n  consul:apps: [${apps}]`,
+    });
+
+    deepEqual(findRelatedContentsFolders(root, "prod", {}).length, 150);
+  });
+
   it("reads the stack files in stackConfigDir, whose folders are relative to the project", () => {
     for (const key of ["stackConfigDir", "config"]) {
       writeFiles(project, {

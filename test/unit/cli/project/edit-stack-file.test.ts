@@ -160,6 +160,15 @@ describe("editing a stack file", () => {
     assert.throws(() => edit("config:\n  a: 1\n", promote), /consul:gossip is set in Pulumi.yaml/);
   });
 
+  it("edits a file in which 150 applications share an anchor", () => {
+    const apps = Array.from({ length: 150 }, (_, i) => `    - { <<: *shared, name: app-${i} }`);
+    const before = lines("shared: &shared { preset: spring }", "config:", "  consul:apps:", ...apps);
+
+    const after = edit(before, { path: ["apps", 149, "tokenGeneration"], value: 2 });
+
+    assert.equal(after, before.replace("app-149", "app-149, tokenGeneration: 2"));
+  });
+
   it("sets and removes a key in any layout", () => {
     const key = fc.constantFrom("a", "b", "c");
     const value = fc.oneof(fc.nat(), fc.string(), fc.array(fc.nat()), fc.dictionary(key, fc.array(fc.string())));
