@@ -40,6 +40,8 @@ export async function verifySignature(data: Uint8Array, signature: Uint8Array, k
     signature: parsedSignature,
     verificationKeys: publicKey,
     format: "binary",
+    // A renewed key has only its latest self-signatures. Like gpg, accept a signature that is older than those.
+    config: { allowInsecureVerificationWithReformattedKeys: true },
   });
 
   const [result] = signatures;

@@ -158,6 +158,24 @@ describe("the mirror command", function () {
     });
   });
 
+  it("accepts a signature from before the key was renewed, but none from another key", async () => {
+    const yearsAgo = (years: number) => new Date(Date.now() - years * 365 * 86_400_000);
+    const [userIDs, subkeys] = [[{ name: "A maker of releases" }], [{ sign: true }]];
+    const signWithNewKey = async () => {
+      const { privateKey } = await generateKey({ userIDs, subkeys, date: yearsAgo(3), format: "object" });
+      const message = await createMessage({ binary: sums });
+      const signing = sign({ message, signingKeys: privateKey, date: yearsAgo(2), detached: true, format: "binary" });
+      return { privateKey, signature: (await signing) as Uint8Array };
+    };
+    const [{ privateKey, signature }, other] = [await signWithNewKey(), await signWithNewKey()];
+    const renewed = await reformatKey({ privateKey, userIDs, date: yearsAgo(1), format: "armored" });
+    const key = { armored: renewed.publicKey, fingerprint: privateKey.getFingerprint() };
+
+    await verifySignature(sums, signature, key);
+    await rejects(verifySignature(sums, other.signature, key), /Could not find signing key/);
+    await rejects(verifySignature(Buffer.from("changed"), signature, key), /digest did not match/);
+  });
+
   it("bundles HashiCorp's release signing key", async () => {
     const key = await readKey({ armoredKey: hashicorpKey.armored });
     equal(key.getFingerprint(), hashicorpKey.fingerprint.replace(/ /g, "").toLowerCase());
