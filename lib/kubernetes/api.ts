@@ -5,6 +5,7 @@ import * as https from "https";
 import { resolve } from "path";
 import { buffer } from "stream/consumers";
 import { gunzipSync } from "zlib";
+import { connectOptions, nameFailedAddresses } from "../util/connect";
 import { readTrustedCas } from "../util/https-agent";
 import { findProxy } from "../util/proxy";
 import { getPluginCredential } from "./credential-plugin";
@@ -70,7 +71,7 @@ export async function connectToApi(options: ConnectOptions): Promise<KubernetesA
       "Content-Length": Buffer.byteLength(payload),
     };
 
-    const request = { method, headers, timeout: idleTimeoutMs };
+    const request = { ...connectOptions, method, headers, timeout: idleTimeoutMs };
     // This may wait for the user to log in, so the timeout starts afterwards.
     await authorize(request);
     return readResponse(await send(url, { ...request, signal: AbortSignal.timeout(requestTimeoutMs) }, payload));
@@ -155,7 +156,7 @@ function send(url: URL, options: https.RequestOptions, payload: string): Promise
   return new Promise((onResponse, reject) => {
     const request = (url.protocol === "http:" ? http : https).request(url, options, onResponse);
     request.on("timeout", () => request.destroy(new Error(`no response from ${url.host}`)));
-    request.on("error", (error) => reject(nameTlsError(error)));
+    request.on("error", (error) => reject(nameTlsError(nameFailedAddresses(error))));
     request.end(payload);
   });
 }

@@ -3,6 +3,7 @@
 
 import type { RequestOptions } from "https";
 import { ClientOptions, WebSocket } from "ws";
+import { connectOptions, nameFailedAddresses } from "../util/connect";
 import { loadEndpoint, readResponse } from "./api";
 import { ConnectOptions } from "./kubeconfig";
 import { nameTlsError } from "./tls-error";
@@ -41,7 +42,7 @@ export async function connectToPods(options: ConnectOptions): Promise<PodShell> 
     const request: RequestOptions = { headers: {} };
     await authorize(request);
 
-    const clientOptions = { ...(request as ClientOptions), handshakeTimeout: handshakeTimeoutMs };
+    const clientOptions = { ...connectOptions, ...(request as ClientOptions), handshakeTimeout: handshakeTimeoutMs };
     const read = await exchange(new WebSocket(url, "v4.channel.k8s.io", clientOptions), wrapScript(script));
 
     const { status, reason, message } = JSON.parse(read(channels.status) || "{}") as ExecStatus;
@@ -77,7 +78,7 @@ function exchange(socket: WebSocket, input: string): Promise<(channel: number) =
 
     socket.on("open", () => socket.send(Buffer.concat([Buffer.of(channels.stdin), Buffer.from(input)])));
     socket.on("message", (message: Buffer) => messages.push(message));
-    socket.on("error", (error) => reject(nameTlsError(error)));
+    socket.on("error", (error) => reject(nameTlsError(nameFailedAddresses(error))));
     socket.on("unexpected-response", (_, response) => {
       readResponse(response).then(() => fail(new Error("a proxy or the API server does not support WebSockets")), fail);
     });

@@ -3,6 +3,7 @@
 import * as http from "http";
 import * as https from "https";
 import { buffer } from "stream/consumers";
+import { connectOptions, nameFailedAddresses } from "./connect";
 import { connectTimeoutMs, getHttpsAgent } from "./https-agent";
 
 export interface WebRequest {
@@ -89,7 +90,7 @@ function exchange({ url, method, headers, body, signal }: WebRequest, onSent?: (
     const outgoing =
       new URL(url).protocol === "https:"
         ? https.request(url, { method, headers, signal, agent: getHttpsAgent() }, resolve)
-        : http.request(url, { method, headers, signal }, resolve);
+        : http.request(url, { ...connectOptions, method, headers, signal }, resolve);
 
     // While it waits for a proxy, a request has no socket, and does not report that it was aborted.
     const abort = () => reject(signal?.reason as Error);
@@ -97,6 +98,6 @@ function exchange({ url, method, headers, body, signal }: WebRequest, onSent?: (
     outgoing.on("close", () => signal?.removeEventListener("abort", abort));
 
     outgoing.on("finish", () => onSent?.());
-    outgoing.on("error", reject).end(body);
+    outgoing.on("error", (error) => reject(nameFailedAddresses(error))).end(body);
   });
 }

@@ -7,6 +7,7 @@ import { isIP, isIPv6 } from "net";
 import { unescape } from "querystring";
 import { Duplex } from "stream";
 import * as tls from "tls";
+import { connectOptions, nameFailedAddresses } from "./connect";
 import { findProxy, stripBrackets } from "./proxy";
 
 export const connectTimeoutMs = 10_000;
@@ -38,7 +39,10 @@ export function getHttpsAgent(): https.Agent {
     // With `ca` in place of a context, every connection would parse the certificates again. As in Go, a CA in
     // the bundle may be an intermediate.
     const secureContext = tls.createSecureContext({ ca, allowPartialTrustChain: ca !== undefined });
-    shared = { ca, agent: new TunnelingAgent({ secureContext, keepAlive: true, timeout: maxIdleMs }) };
+    shared = {
+      ca,
+      agent: new TunnelingAgent({ ...connectOptions, secureContext, keepAlive: true, timeout: maxIdleMs }),
+    };
   }
   return shared.agent;
 }
@@ -68,6 +72,7 @@ function openTunnel(proxy: URL, target: string, secureContext: tls.SecureContext
   const host = stripBrackets(proxy.hostname);
   const credentials = Buffer.from(unescape(`${proxy.username}:${proxy.password}`)).toString("base64");
   const options = {
+    ...connectOptions,
     method: "CONNECT",
     host,
     port: proxy.port,
@@ -88,7 +93,7 @@ function openTunnel(proxy: URL, target: string, secureContext: tls.SecureContext
 
     const request = (proxy.protocol === "https:" ? https : http).request(options);
     request.on("timeout", () => request.destroy(new Error(`no response within ${connectTimeoutMs / 1000} s`)));
-    request.on("error", fail);
+    request.on("error", (error) => fail(nameFailedAddresses(error)));
     request.on("connect", ({ statusCode, statusMessage }, socket) => {
       if (statusCode === 200) {
         resolve(socket.setTimeout(0));

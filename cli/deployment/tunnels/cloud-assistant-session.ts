@@ -1,5 +1,6 @@
 import { Duplex } from "stream";
 import { setTimeout as sleep } from "timers/promises";
+import { nameFailedAddresses } from "../../../lib/util/connect";
 import { getHttpsAgent } from "../../../lib/util/https-agent";
 import { decodeFrame, encodeFrame, frameTypes } from "./session-frame";
 
@@ -118,7 +119,9 @@ export async function openSession(sessionUrl: string, connectDelayMs = defaultCo
   await new Promise<void>((resolve, reject) => {
     socket.on("open", resolve);
     // Errors from `ws` can include the secret URL.
-    socket.on("error", ({ message }) => reject(new Error(message.replaceAll(url, "[session URL]"))));
+    socket.on("error", (error) =>
+      reject(new Error(nameFailedAddresses(error).message.replaceAll(url, "[session URL]"))),
+    );
   });
 
   const session = new SessionStream(socket);

@@ -3,6 +3,7 @@
 import { request as httpRequest, IncomingHttpHeaders, IncomingMessage } from "http";
 import { request as httpsRequest, RequestOptions } from "https";
 import { pipeline, Readable } from "stream";
+import { connectOptions } from "../../util/connect";
 import type { Request, Response } from "./client";
 
 export interface HttpEndpoint {
@@ -33,7 +34,8 @@ export function sendHttp(endpoint: HttpEndpoint, request: Request, upload?: Read
   const createRequest = url.startsWith("https:") ? httpsRequest : httpRequest;
 
   return new Promise((resolve, reject) => {
-    const outgoing = createRequest(`${url}/v1/${path}`, { agent: false, ...connection, method, headers });
+    const options = { ...connectOptions, agent: false, ...connection, method, headers };
+    const outgoing = createRequest(`${url}/v1/${path}`, options);
     outgoing.on("error", reject).once("response", (response) => {
       const { statusCode: status = 0 } = response;
       readText(response, maxResponseBytes).then(

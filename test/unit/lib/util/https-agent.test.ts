@@ -1,4 +1,5 @@
 import { deepEqual, equal, ok, rejects } from "assert/strict";
+import dns from "dns";
 import { once } from "events";
 import { writeFileSync } from "fs";
 import { join } from "path";
@@ -7,6 +8,7 @@ import { WebSocketServer } from "ws";
 import { sendRequest as queryLegacyCluster } from "../../../../cli/commands/adopt/http-client";
 import { Bucket } from "../../../../cli/deployment/bucket";
 import { openSession } from "../../../../cli/deployment/tunnels/cloud-assistant-session";
+import { reservePorts } from "../../../../cli/tools/ports";
 import { downloadFile } from "../../../../cli/tools/release";
 import { createCloudApi } from "../../../../lib/alicloud/api";
 import { CloudConfig } from "../../../../lib/alicloud/config";
@@ -101,6 +103,58 @@ describe("outgoing HTTPS requests", () => {
       });
     });
   }
+
+  describe("to a host with an IPv4 and an unreachable IPv6 address", () => {
+    const { lookup } = dns;
+    const addresses = [
+      { address: "127.0.0.1", family: 4 },
+      { address: "::1", family: 6 },
+    ];
+
+    /** Blocks the process once it has begun to connect, so that it sees the connection only after 300 ms. */
+    function lookUpDistantHost(_host: string, _options: object, callback: (error: null, found: object) => void): void {
+      setImmediate(() => {
+        callback(null, addresses);
+        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300);
+      });
+    }
+
+    let unused: Awaited<ReturnType<typeof reservePorts>>;
+    before(async () => (unused = await reservePorts()));
+    after(() => unused.release());
+
+    beforeEach(() => {
+      process.env.NO_PROXY = "*";
+      Object.assign(dns, { lookup: lookUpDistantHost });
+    });
+    afterEach(() => Object.assign(dns, { lookup }));
+
+    const endpoint = { token: "", serverNames: [], skipVerify: false, query: "", timeout: 10_000 };
+    const allClients: typeof clients = {
+      ...clients,
+      "a legacy cluster": (host) => queryLegacyCluster({ ...endpoint, url: `https://${host}` }, "status/leader"),
+    };
+
+    for (const [name, send] of Object.entries(allClients)) {
+      it(`reach ${name} if the round trip takes 300 ms`, async () => {
+        await send(`forge.localhost:${proxy.serverPort}`);
+      });
+    }
+
+    it("reach a proxy if the round trip takes 300 ms", async () => {
+      Object.assign(process.env, { NO_PROXY: "", HTTPS_PROXY: proxy.url.replace("127.0.0.1", "proxy.localhost") });
+
+      equal((await get()).statusCode, 200);
+    });
+
+    for (const name of ["a download of Consul", "Kubernetes"]) {
+      it(`name each address at which ${name} fails`, async () => {
+        const sending = allClients[name]?.(`forge.localhost:${unused.ports[0]}`) ?? Promise.resolve();
+
+        await rejects(sending, ({ message }: Error) => /127\.0\.0\.1.*::1/.test(message));
+      });
+    }
+  });
 
   it("to a legacy cluster trust SSL_CERT_FILE, and are direct", async () => {
     const endpoint = { url: `https://${getHost()}`, token: "", serverNames: [], skipVerify: false, query: "" };
