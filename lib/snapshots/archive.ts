@@ -1,10 +1,10 @@
 import { createHash, Hash } from "crypto";
 import { createReadStream } from "fs";
 import { open } from "fs/promises";
-import { pipeline, Writable } from "stream";
+import { pipeline, Transform, Writable } from "stream";
 import { extract } from "tar-stream";
 import { createGunzip } from "zlib";
-import { decode, findValueEnd, readStringField, toMap, ValueMap } from "./msgpack";
+import { decode, findValueEnd, readStringField, toBytes, toMap, ValueMap } from "./msgpack";
 
 // A snapshot is a gzipped tar archive of meta.json, state.bin and SHA256SUMS. state.bin is a MessagePack header, then
 // records: a type byte and one MessagePack value each. See "Transactions and snapshots" in docs/contributing/assumptions/consul.md.
@@ -46,10 +46,14 @@ export class CorruptSnapshotError extends Error {}
 
 const chunkSize = 1 << 20;
 
-/** Far above Consul's limits. A longer record has a damaged length, and must not be buffered. */
-const maxRecordBytes = 64 << 20;
-
 const maxMetadataBytes = 1 << 20;
+
+/** How much an archive may have besides its entries. It covers what the streams read ahead. */
+const maxPaddingBytes = 16 << 20;
+
+/** A shorter record has no room for a field. Zeros read as such records, and compress a thousandfold. */
+const minRecordBytes = 8;
+const maxEmptyRecords = 1000;
 
 export function decodeRecord({ bytes }: StateRecord): ValueMap {
   return toMap(decode(bytes.subarray(1)));
@@ -71,15 +75,18 @@ export async function* readRecords(
 ): AsyncGenerator<StateRecord[]> {
   const input = createReadStream(file, { highWaterMark: chunkSize });
   const archive = extract();
+  let entryBytes = 0;
+  const unpadded = limitPadding(() => entryBytes);
   // An error of any stream ends the loop below. tar-stream's streams work with Node's, but have their own types.
-  pipeline(input, createGunzip({ chunkSize }), archive as unknown as Writable, () => undefined);
+  pipeline(input, createGunzip({ chunkSize }), unpadded, archive as unknown as Writable, () => undefined);
 
   const hashes = { "meta.json": createHash("sha256"), "state.bin": createHash("sha256") };
   let meta: SnapshotMeta = { Index: 0, Size: 0, Term: 0 };
   let sums = "";
   try {
     for await (const entry of archive) {
-      const { name } = entry.header;
+      const { name, size = 0 } = entry.header;
+      entryBytes += size;
       const content = entry as AsyncIterable<Buffer>;
       if (name === "state.bin") {
         yield* splitRecords(hashChunks(content, hashes[name]));
@@ -115,6 +122,19 @@ export async function isTarFile(path: string): Promise<boolean> {
   }
 }
 
+/** tar skips any number of zeros between entries. */
+function limitPadding(getEntryBytes: () => number): Transform {
+  let bytes = 0;
+
+  return new Transform({
+    transform: (chunk: Buffer, _encoding, done) => {
+      bytes += chunk.length;
+      if (bytes > getEntryBytes() + maxPaddingBytes) done(new Error("the archive is mostly padding, such as zeros"));
+      else done(null, chunk);
+    },
+  });
+}
+
 async function collect(chunks: AsyncIterable<Buffer>): Promise<Buffer> {
   let all = Buffer.alloc(0);
   for await (const chunk of chunks) {
@@ -127,6 +147,7 @@ async function collect(chunks: AsyncIterable<Buffer>): Promise<Buffer> {
 async function* splitRecords(chunks: AsyncIterable<Buffer>): AsyncGenerator<StateRecord[]> {
   let buffered: Buffer = Buffer.alloc(0);
   let isHeader = true;
+  let emptyRecords = 0;
 
   for await (const chunk of chunks) {
     buffered = Buffer.concat([buffered, chunk]);
@@ -134,16 +155,21 @@ async function* splitRecords(chunks: AsyncIterable<Buffer>): AsyncGenerator<Stat
     const records: StateRecord[] = [];
     let start = 0;
     for (let end; (end = findValueEnd(buffered, isHeader ? 0 : start + 1)) !== undefined; isHeader = false) {
-      records.push({
-        type: isHeader ? recordTypes.header : buffered.readUInt8(start),
-        bytes: buffered.subarray(start, end),
-      });
+      if (end - start < minRecordBytes && ++emptyRecords > maxEmptyRecords) {
+        throw new Error("state.bin is filled with empty records, such as zeros");
+      }
+
+      const type = isHeader ? recordTypes.header : buffered.readUInt8(start);
+      const bytes = buffered.subarray(start, end);
+      // This record wraps its values in a string, which hides them from the limits.
+      if (type === recordTypes.configEntry) findValueEnd(toBytes(decode(bytes.subarray(1))), 0);
+
+      records.push({ type, bytes });
       start = end;
     }
     yield records;
 
     buffered = buffered.subarray(start);
-    if (buffered.length > maxRecordBytes) break;
   }
   if (isHeader || buffered.length > 0) throw new Error("state.bin has an incomplete record");
 }

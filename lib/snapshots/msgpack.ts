@@ -27,6 +27,11 @@ const formats: readonly (readonly [Header["kind"], number, number])[] = [
   ...[2, 4].map((size) => ["map", size, 0] as const),
 ];
 
+// The limits of one record, far above Consul's. A value beyond them is damaged, and must not be buffered or decoded.
+const maxBytes = 64 << 20;
+const maxValues = 1_000_000;
+const maxDepth = 1000;
+
 const noBytes = Buffer.alloc(0);
 
 /** @returns undefined if the buffer ends before the header does */
@@ -48,17 +53,34 @@ function readHeader(buffer: Buffer, offset: number): Header | undefined {
   return { kind, size: 1 + lengthSize, length: length + extra };
 }
 
-/** Returns the offset after the value that starts at `start`, or undefined if the buffer ends first. */
+/**
+ * Returns the offset after the value that starts at `start`, or undefined if the buffer ends first.
+ * @throws if the value exceeds a limit, even if it is incomplete
+ */
 export function findValueEnd(buffer: Buffer, start: number): number | undefined {
   let offset = start;
+  let valueCount = 1;
+  /** For each open array or map, how many values remain once it has ended. */
+  const open: number[] = [];
+
   for (let remaining = 1; remaining > 0; remaining--) {
     const header = readHeader(buffer, offset);
     if (header === undefined) return undefined;
 
     offset += header.size;
-    if (header.kind === "array") remaining += header.length;
-    else if (header.kind === "map") remaining += 2 * header.length;
-    else offset += header.length;
+    if (header.kind === "array" || header.kind === "map") {
+      while ((open.at(-1) ?? 0) >= remaining) open.pop();
+      open.push(remaining - 1);
+
+      const children = header.kind === "map" ? 2 * header.length : header.length;
+      remaining += children;
+      valueCount += children;
+      if (open.length > maxDepth) throw new Error(`a record is nested more than ${maxDepth} levels deep`);
+      if (valueCount > maxValues) throw new Error(`a record has more than ${maxValues} values`);
+    } else {
+      offset += header.length;
+      if (offset - start > maxBytes) throw new Error(`a record is larger than ${maxBytes >> 20} MiB`);
+    }
   }
   return offset <= buffer.length ? offset : undefined;
 }

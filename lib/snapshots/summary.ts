@@ -45,6 +45,9 @@ interface StoredLink {
 /** Up to this type, a record is either restored or describes the running cluster. */
 const lastKnownType = 41;
 
+/** Since Consul 2.1. The leader writes this record by itself, so it describes the running cluster too. */
+const featureGatesType = 45;
+
 /** By name in lower case. */
 type Nodes = ReadonlyMap<string, NodeIdentity>;
 
@@ -169,7 +172,7 @@ function listStoredLinks({ Policies, Roles }: ValueMap): StoredLink[] {
 
 function describeUnsupported(countsByType: ReadonlyMap<number, number>, intentions: readonly ValueMap[]): string[] {
   const types = [...countsByType]
-    .filter(([type]) => type > lastKnownType)
+    .filter(([type]) => type > lastKnownType && type !== featureGatesType)
     .map(([type, count]) => `type ${type} (${count})`);
   const count = intentions.filter((intention) => !canMatch(intention)).length;
   return count > 0 ? [...types, `intentions in other namespaces (${count})`] : types;

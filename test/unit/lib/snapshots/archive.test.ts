@@ -1,4 +1,4 @@
-import { deepEqual, equal, rejects } from "assert/strict";
+import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import fc from "fast-check";
 import { readFileSync, writeFileSync } from "fs";
 import { join } from "path";
@@ -6,7 +6,7 @@ import { gunzipSync, gzipSync } from "zlib";
 import { CorruptSnapshotError } from "../../../../lib/snapshots/archive";
 import { diffKeys } from "../../../../lib/snapshots/keys";
 import { summarizeSnapshot } from "../../../../lib/snapshots/summary";
-import { buildSnapshot } from "../../../support/fixtures/snapshot-file";
+import { buildSnapshot, encodeMap, packSnapshot } from "../../../support/fixtures/snapshot-file";
 import { useTempDir } from "../../../support/runner/temp-dir";
 
 // test/local/snapshot-command.test.ts checks the format against Consul.
@@ -24,8 +24,56 @@ describe("snapshot archives", () => {
   });
 
   it("may have record types of a later Consul", async () => {
-    const { counts, unsupported } = await summarizeSnapshot(write("later", { a: "" }, [[45, { Feature: "gate" }]]));
-    deepEqual([counts.keys, unsupported], [1, ["type 45 (1)"]]);
+    const { counts, unsupported } = await summarizeSnapshot(write("later", { a: "" }, [[46, { Later: "type" }]]));
+    deepEqual([counts.keys, unsupported], [1, ["type 46 (1)"]]);
+  });
+
+  it("may have the feature gates of Consul 2.1, which describe the running cluster", async () => {
+    const { unsupported } = await summarizeSnapshot(write("gates", {}, [[45, { Feature: "gate" }]]));
+    deepEqual(unsupported, []);
+  });
+
+  it("may have values that compress well", async () => {
+    const zeros = Object.fromEntries(Array.from({ length: 50 }, (_, i) => [`k${i}`, "\0".repeat(500_000)]));
+    equal((await summarizeSnapshot(write("sparse", zeros))).counts.keys, 50);
+  });
+
+  describe("are rejected, with the cause, if they unpack to", () => {
+    const header = encodeMap({ LastIndex: 5n });
+    const size = 20 << 20;
+    const withRecord = (...parts: Buffer[]) => packSnapshot(Buffer.concat([header, ...parts]));
+    const nested = Buffer.concat([Buffer.alloc(100_000, 0x91), Buffer.of(0)]);
+
+    const cases: Record<string, [build: () => Buffer, cause: RegExp]> = {
+      "zeros in place of the records": [() => packSnapshot(Buffer.alloc(size)), /filled with empty records/],
+      "empty maps": [() => withRecord(Buffer.alloc(size, Buffer.of(2, 0x80))), /filled with empty records/],
+      "zeros in place of the archive": [() => gzipSync(Buffer.alloc(size)), /mostly padding/],
+      "a list of zeros": [
+        () => withRecord(Buffer.of(0, 0xdd, 0x01, 0x40, 0, 0), Buffer.alloc(size)),
+        /a record has more than 1000000 values/,
+      ],
+      "a string of zeros": [
+        () => withRecord(Buffer.of(2, 0xdb, 0x10, 0, 0, 0), Buffer.alloc(size)),
+        /a record is larger than 64 MiB/,
+      ],
+      "a deeply nested record": [() => withRecord(Buffer.of(0), nested), /nested more than 1000 levels deep/],
+      "one of a type that only Consul reads": [() => withRecord(Buffer.of(7), nested), /nested more than 1000 levels/],
+      "a deeply nested config entry": [
+        () => withRecord(Buffer.of(22, 0xdb, 0, 0x01, 0x86, 0xa1), nested),
+        /nested more than 1000 levels deep/,
+      ],
+    };
+
+    for (const [name, [build, cause]] of Object.entries(cases)) {
+      it(name, async () => {
+        writeFileSync(join(directory, "filled"), build());
+
+        const error: unknown = await summarizeSnapshot(join(directory, "filled")).catch((thrown: unknown) => thrown);
+
+        ok(error instanceof CorruptSnapshotError, "it is not reported as corrupt");
+        match(error.message, cause);
+      });
+    }
   });
 
   it("are compared across chunks", async () => {

@@ -1,4 +1,4 @@
-import { deepEqual, equal, ok, throws } from "assert/strict";
+import { deepEqual, equal, match, ok, throws } from "assert/strict";
 import fc from "fast-check";
 import { decode, findValueEnd, readStringField, toMap, toText } from "../../../../lib/snapshots/msgpack";
 import { encodeMap } from "../../../support/fixtures/snapshot-file";
@@ -75,7 +75,11 @@ describe("MessagePack", () => {
   it("never finds an end outside arbitrary bytes", () => {
     const property = fc.property(fc.uint8Array(), (bytes) => {
       const buffer = Buffer.from(bytes.filter((byte) => byte !== 0xc1));
-      ok((findValueEnd(buffer, 0) ?? 0) <= buffer.length);
+      try {
+        ok((findValueEnd(buffer, 0) ?? 0) <= buffer.length);
+      } catch (error) {
+        match((error as Error).message, /^a record (is larger|has more) than/);
+      }
     });
     fc.assert(property, { seed: 1, numRuns: 1000 });
   });
