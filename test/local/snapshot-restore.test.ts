@@ -5,8 +5,11 @@ import { delimiter, join } from "path";
 import { restore } from "../../cli/commands/snapshot/restore";
 import { restoreKeys } from "../../cli/commands/snapshot/restore-keys";
 import { createDeployment } from "../../cli/deployment/deployment";
+import { listInstances } from "../../cli/health/applications/query-registrations";
 import { SnapshotContext } from "../../cli/snapshots/context";
 import { eventually } from "../support/harness/health";
+import { getAll } from "../../lib/consul/api/client";
+import { getEntryPath } from "../../lib/consul/kinds/entries";
 import { findKeyNameProblem } from "../../lib/consul/api/key-names";
 import { KeyChange } from "../../lib/restore/key-changes";
 import { toWrite, writeKeys } from "../../lib/restore/write-keys";
@@ -362,6 +365,42 @@ describe("a restore into a running cluster", function () {
     }
   });
 
+  for (const fullState of [false, true]) {
+    it(`brings back external nodes whose names a URL cannot hold${fullState ? ", with --full-state" : ""}`, async () => {
+      const names = ["mysql\u3000主库", "no\u00a0break", 'tab\t"`\\', "https://db.example.com", "a/../b", "."];
+      const register = (Node: string, Port: number) =>
+        consul.put("catalog/register", {
+          ...{ Node, Address: "192.0.2.1", Service: { ID: Node, Service: "odd", Port } },
+          Check: { Name: "tcp", ServiceID: Node, Status: "passing" },
+        });
+      const deregister = (Node: string) => consul.put("catalog/deregister", { Node });
+      const readPorts = async () => {
+        type Instance = { Node: { Node: string }; Service: { Port: number }; Checks: unknown[] };
+        const instances = await consul.get<Instance[]>("health/service/odd");
+        return instances.map(({ Node, Service, Checks }) => `${Node.Node} ${Service.Port} ${Checks.length}`).sort();
+      };
+
+      for (const name of names) await register(name, 1);
+      await consul.put("kv/odd-names", "saved");
+      const [saved, id] = [await readPorts(), await consul.save()];
+      await consul.put("kv/odd-names", "changed");
+      for (const name of names.slice(0, 3)) await deregister(name);
+      for (const name of [...names.slice(3), "new\u3000node"]) await register(name, 2);
+
+      const { json, text } = await consul.restore(id, { fullState });
+
+      equal(json.ok, true, text);
+      deepEqual({ key: await consul.readKey("odd-names"), ports: await readPorts() }, { key: "saved", ports: saved });
+      for (const name of names) await deregister(name);
+    });
+  }
+
+  it("says why Consul rejects a name in a URL", async () => {
+    const { send } = consul.cluster.createDirectClient();
+
+    await rejects(getAll(send, [getEntryPath("service-defaults/a\u3000b")]), /400 .*U\+3000.* Rename it/);
+  });
+
   it("leaves keys alone that an application writes after they were compared", async () => {
     const changes: KeyChange[] = [];
     for (const action of ["create", "overwrite", "delete"] as const) {
@@ -385,6 +424,20 @@ describe("a restore into a running cluster", function () {
 
     deepEqual(result, { skipped: ["raced/create", "raced/overwrite", "raced/delete"], failed: [] });
     for (const key of result.skipped) equal(await consul.readKey(key), "newer");
+  });
+
+  it("does not let a service whose name a URL cannot hold hide the other instances from `status`", async () => {
+    const register = (Service: string) =>
+      consul.put("catalog/register", { Node: "listed", Address: "192.0.2.1", Service: { Service } });
+    for (const service of ["a\u3000b", "plain"]) await register(service);
+
+    const instances = await listInstances(createDeployment(consul.stack).consul, ["a\u3000b", "plain"]);
+
+    deepEqual(
+      instances.map(({ service }) => service),
+      ["plain"],
+    );
+    await consul.put("catalog/deregister", { Node: "listed" });
   });
 
   it("brings back deleted ACL objects only on request, and removes them again when undone", async () => {

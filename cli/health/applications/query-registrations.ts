@@ -1,5 +1,6 @@
 import type { V1Pod } from "@kubernetes/client-node";
 import { ConsulClient, getAll } from "../../../lib/consul/api/client";
+import { fitsInPath } from "../../../lib/consul/api/paths";
 import { reservedServices } from "../../../lib/consul/acl/logins";
 import { matchesService } from "../../../lib/controller/runtime/config";
 import { connectToApi, hasStatus, KubernetesApi } from "../../../lib/kubernetes/api";
@@ -123,9 +124,11 @@ async function listServices(consul: ConsulClient): Promise<string[]> {
 }
 
 export async function listInstances(consul: ConsulClient, services: readonly string[]): Promise<Instance[]> {
-  if (services.length === 0) return [];
+  // One rejected URL would fail the whole query.
+  const names = services.filter(fitsInPath);
+  if (names.length === 0) return [];
 
-  const output = await consul.runScript("remote/diagnostics/instances.sh", services.map(encodeURIComponent));
+  const output = await consul.runScript("remote/diagnostics/instances.sh", names.map(encodeURIComponent));
   const instances = new Map<string, Instance>();
 
   for (const line of output.split("\n").filter(Boolean)) {

@@ -1,6 +1,8 @@
+import { unescape } from "querystring";
 import { setImmediate } from "timers/promises";
 import { escapeControlCharacters } from "../../util/escape";
 import type { ScriptPath } from "../scripts";
+import { findUnprintable } from "./paths";
 
 /** One request to Consul's HTTP API. */
 export interface Request {
@@ -54,9 +56,17 @@ export function mergeConcurrentCalls(send: Send): Send {
 export class ConsulError extends Error {
   constructor(readonly response: Response) {
     const { request, status, text } = response;
-    const result = status === 0 ? "no response" : `${status} ${escapeControlCharacters(text.trim().slice(0, 300))}`;
-    super(`Consul, ${request.method} ${request.path.split("?")[0] ?? ""}: ${result}`);
+    const [path = ""] = request.path.split("?");
+    const reason = status === 400 && text === "" ? explainRejectedPath(path) : text.trim().slice(0, 300);
+    const result = status === 0 ? "no response" : `${status} ${escapeControlCharacters(reason)}`;
+    super(`Consul, ${request.method} ${path}: ${result}`);
   }
+}
+
+/** Consul gives no reason for that. */
+function explainRejectedPath(path: string): string {
+  const code = findUnprintable(unescape(path))?.codePointAt(0)?.toString(16).toUpperCase().padStart(4, "0");
+  return code === undefined ? "" : `the name has the character U+${code}, which Consul rejects in a URL. Rename it`;
 }
 
 /** Consul reports elections and broken connections with status 500, as it does most validation errors. */
