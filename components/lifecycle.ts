@@ -8,6 +8,7 @@ import type { Send } from "../lib/consul/api/client";
 import { readInheritedLocks } from "../lib/consul/lock/operation-lock";
 import { UpdateLock } from "../lib/update/lock";
 import type { UpdateLog } from "../lib/update/log";
+import { escapeControlCharacters } from "../lib/util/escape";
 import { withPollSignal } from "../lib/util/poll";
 import { keepErrorsOnScreen } from "./pulumi/error-reporting";
 import { createRunError, failUpdate } from "./pulumi/failure";
@@ -134,9 +135,9 @@ export function reportRejection(cluster: string): Promise<void> {
 /** @param resource the resource that warnings are about */
 export function createLog(resource?: pulumi.Resource): UpdateLog {
   return {
-    progress: (line) => void pulumi.log.info(line, undefined, undefined, true),
-    info: (line) => void pulumi.log.info(line),
-    warn: (line) => void pulumi.log.warn(line, resource),
+    progress: (line) => void pulumi.log.info(escapeControlCharacters(line), undefined, undefined, true),
+    info: (line) => void pulumi.log.info(escapeControlCharacters(line)),
+    warn: (line) => void pulumi.log.warn(escapeControlCharacters(line), resource),
   };
 }
 
@@ -172,7 +173,7 @@ async function runTask(run: Run, work: () => Promise<unknown>, options: { isHook
   try {
     await run.track(() => stopWithRun(work));
   } catch (cause) {
-    const error = createRunError((cause as Error).message);
+    const error = createRunError(escapeControlCharacters((cause as Error).message));
     const isPrinted = failUpdate(error, options);
     await keepErrorsOnScreen();
     throw isPrinted ? createRunError("stopping after an error") : error;

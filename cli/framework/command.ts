@@ -1,6 +1,6 @@
 import { Command, CommanderError, CommandUnknownOpts, OptionValues } from "@commander-js/extra-typings";
 import { tmpdir } from "os";
-import { showProgress } from "./output";
+import { formatOutput, showProgress } from "./output";
 
 /** Where a command writes. Results go to `write` (stdout); errors and progress go to stderr. */
 export interface Streams {
@@ -112,11 +112,11 @@ function reportError(error: unknown, program: Command, argv: readonly string[], 
       `Other files go to ${process.cwd()}, or to the path that you passed.`;
   }
   showProgress("", true);
-  streams.writeError(`${(command ?? program).name()}: ${message}\n`);
+  streams.writeError(formatOutput([`${(command ?? program).name()}: ${message}`]));
 
   // A script that parses the output must get JSON on failure too.
   if (command !== undefined && isJsonRequested(command, argv, error)) {
-    streams.write(`${JSON.stringify({ ok: false, error: message })}\n`);
+    streams.write(formatOutput([JSON.stringify({ ok: false, error: message })]));
   }
 
   return error instanceof UsageError || error instanceof CommanderError ? 2 : 1;

@@ -1,8 +1,10 @@
+import { escapeControlCharacters } from "../../lib/util/escape";
 import type { Progress } from "../tools/progress";
 
 /** Prints progress to stderr. On a terminal, the next line overwrites a transient one. */
-export const showProgress: Progress = (line, transient = false) => {
+export const showProgress: Progress = (text, transient = false) => {
   const { stderr } = process;
+  const line = escapeControlCharacters(text);
 
   if (stderr.isTTY) {
     const clearLine = "\r\x1b[K";
@@ -11,6 +13,11 @@ export const showProgress: Progress = (line, transient = false) => {
     stderr.write(`${line}\n`);
   }
 };
+
+/** Joins lines for a terminal. They may quote text from Consul. JSON stays valid, and keeps its meaning. */
+export function formatOutput(lines: readonly string[]): string {
+  return `${escapeControlCharacters(lines.join("\n"))}\n`;
+}
 
 /** Whether stdout is a terminal that shows colours. Honours NO_COLOR. */
 export function stdoutHasColours(): boolean {

@@ -1,4 +1,5 @@
 import { styleText } from "util";
+import { escapeControlCharacters } from "../../lib/util/escape";
 import { formatTable } from "../framework/output";
 import type { Status } from "./evaluate";
 import type { Expiration } from "./cluster/keys";
@@ -12,9 +13,9 @@ type Style = "green" | "red" | "bold";
 /** Formats a status for a terminal. The summary is repeated at the end, because long output scrolls. */
 export function formatStatus(status: Status, useColor = false): string {
   const applyStyle = (style: Style, text: string) =>
-    useColor ? styleText(style, text, { validateStream: false }) : text;
+    useColor ? styleText(style, escapeLine(text), { validateStream: false }) : escapeLine(text);
   const formatSection = (title: string, lines: readonly string[]) =>
-    lines.length === 0 ? [] : ["", applyStyle("bold", title), ...lines];
+    lines.length === 0 ? [] : ["", applyStyle("bold", title), ...lines.map(escapeLine)];
 
   const summary = applyStyle(status.ok ? "green" : "red", formatSummary(status));
   const orphanedInstances = "abandoned" in status.agents ? status.agents.abandoned : [];
@@ -23,7 +24,7 @@ export function formatStatus(status: Status, useColor = false): string {
     summary,
     ...formatSection("Servers", formatServers(status.servers)),
     "",
-    ...formatOverview(status),
+    ...formatOverview(status).map(escapeLine),
     ...formatSection("Problems", formatProblems(status)),
     ...formatSection("To do", status.toDo.map(toBullet)),
     ...formatSection(
@@ -34,6 +35,11 @@ export function formatStatus(status: Status, useColor = false): string {
     summary,
     "",
   ].join("\n");
+}
+
+/** Anyone who may register a service chooses its name and ID. In the JSON of a command, the escapes keep their meaning. */
+function escapeLine(line: string): string {
+  return escapeControlCharacters(line, "");
 }
 
 function formatSummary(status: Status): string {

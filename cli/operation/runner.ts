@@ -11,7 +11,7 @@ import { formatCommand } from "../../lib/util/hints";
 import type { Deployment } from "../deployment/deployment";
 import { throwAsUsageError, UsageError } from "../framework/command";
 import { decideOnPlan, PlanOptions } from "../framework/confirm";
-import { showProgress } from "../framework/output";
+import { formatOutput, showProgress } from "../framework/output";
 import { abandonOnAbort, interruptedExitCode, waitForInterrupt } from "../framework/signals";
 import { createClusterLock } from "./cluster-lock";
 import { formatPlan, Plan, PlanStatus, OperationReport } from "./steps";
@@ -93,7 +93,7 @@ export async function runOperation(
   const { exitCode, lines, json } = ownReport ?? createReport(run.plan, status, startedAt);
   const printed = options.json && json !== undefined ? [JSON.stringify(json, null, 2)] : lines;
   showProgress("", true);
-  if (printed.length > 0) write(`${printed.join("\n")}\n`);
+  if (printed.length > 0) write(formatOutput(printed));
   return exitCode;
 }
 
@@ -184,7 +184,7 @@ function showPlan({ plan, options, write }: Run): void {
   if (lines.length === 0) return;
 
   const isResult = !options.json && (plan.output === undefined || options.dryRun === true);
-  if (isResult) write(`${lines.join("\n")}\n`);
+  if (isResult) write(formatOutput(lines));
   else showProgress(lines.join("\n"));
 }
 

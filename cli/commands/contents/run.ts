@@ -5,7 +5,7 @@ import { formatSection } from "../../../lib/contents/format";
 import { Deployment, DeploymentOptions, openDeployment } from "../../deployment/deployment";
 import { throwAsUsageError, UsageError } from "../../framework/command";
 import { resolveAndPrintStack } from "../../framework/options";
-import { showProgress } from "../../framework/output";
+import { formatOutput, showProgress } from "../../framework/output";
 import { abandonOnAbort, interruptedExitCode, waitForInterrupt } from "../../framework/signals";
 import { runOperation } from "../../operation/runner";
 import type { OperationReport, Plan, Step } from "../../operation/steps";
@@ -100,7 +100,7 @@ async function runReadOnly(
   if (typeof reports === "string") return interruptedExitCode;
 
   const { exitCode, lines, json } = mergeReports(reports);
-  write(`${options.json ? JSON.stringify(json, null, 2) : lines.join("\n")}\n`);
+  write(formatOutput(options.json ? [JSON.stringify(json, null, 2)] : lines));
   return exitCode;
 }
 

@@ -2,7 +2,7 @@ import { loadCloudConfig } from "../../../settings";
 import { Deployment, openDeployment, openServersDeployment } from "../../deployment/deployment";
 import { throwAsUsageError, UsageError } from "../../framework/command";
 import { resolveAndPrintStack } from "../../framework/options";
-import { showProgress } from "../../framework/output";
+import { formatOutput, showProgress } from "../../framework/output";
 import { interruptedExitCode, waitForInterrupt } from "../../framework/signals";
 import { Operation, runOperation, RunOptions } from "../../operation/runner";
 import { createSnapshotContext, SnapshotContext } from "../../snapshots/context";
@@ -121,7 +121,7 @@ export async function runAction(
     }
     if ("plan" in result) return await runOperation(result, options, write);
 
-    write(`${options.json ? JSON.stringify(result.json, null, 2) : result.lines.join("\n")}\n`);
+    write(formatOutput(options.json ? [JSON.stringify(result.json, null, 2)] : result.lines));
     return result.exitCode;
   } finally {
     await workspace.close();

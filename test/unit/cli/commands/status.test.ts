@@ -704,6 +704,18 @@ describe("evaluating the status of a deployment", () => {
     });
   });
 
+  it("prints names from Consul as text, also in a command", () => {
+    const id = "a\nrm -r /data\u001b[2K\u009b\u202e";
+    const agents = { abandoned: [{ node: "node-1", id }], withoutToken: [id], failed: [id] };
+
+    const text = formatStatus(evaluateHealth(stack, buildResults({ agents }), now).status);
+
+    doesNotMatch(text, /^rm|[^\n\P{C}]/mu);
+    const command = /on node-1: (.*)/.exec(text)?.[1] ?? "";
+    const body = /-d '(.*)' /.exec(command)?.[1] ?? "";
+    deepEqual(JSON.parse(body), { Node: "node-1", ServiceID: id });
+  });
+
   it("lists orphaned service instances with commands that deregister them, and stays healthy", () => {
     const { abandoned } = parseAgentSummary('abandoned node-1 orders-1\nabandoned node-2 it\'s \\"2\\"\n', []);
     const status = evaluateHealth(stack, buildResults({ agents: { abandoned } }), now).status;
