@@ -14,7 +14,7 @@ export function getPullSecretName({ serversStack }: Pick<ImageSettings, "servers
 }
 
 /**
- * Returns the image that every pod runs. It must contain Consul, curl and a shell.
+ * Returns the image that every pod runs. It must contain Consul, a shell, curl, jq and openssl.
  * @param override the `image` setting of one block, such as `agents`
  */
 export function resolveConsulImage<Override = string>(
