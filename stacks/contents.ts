@@ -12,6 +12,7 @@ import type { Scope } from "../components/scope";
 import type { ConsulClient } from "../lib/consul/api/client";
 import { configuredFolders, DesiredState, loadDesiredState } from "../lib/contents/desired";
 import { formatList } from "../lib/contents/format";
+import { checkDefects } from "../lib/contents/guards";
 import { ownerOf } from "../lib/contents/ledger";
 import { cloudAssistantLimits, execLimits } from "../lib/transport/encrypted-exchange";
 import { createRemoteClient } from "../lib/transport/consul-client";
@@ -41,8 +42,12 @@ export function loadContents(settings: Settings, scope: Scope): DesiredState | u
       otherDirectories,
       skipsGit: getRun().isUnitTest,
     });
-    // For a local cluster, `npm start` prints them.
-    if (desired.warnings.length > 0 && settings.servers?.platform !== "local") {
+    // For a local cluster, `npm start` reports defects and warnings.
+    if (settings.servers?.platform === "local") return desired;
+
+    // An offline preview calls no hook, and shows a first deployment.
+    if (getRun().isMocked && !getRun().isUnitTest) checkDefects(desired, desired.items);
+    if (desired.warnings.length > 0) {
       void pulumi.log.warn(`${scope.name}-contents: check these files:\n${formatList(desired.warnings, 20)}`);
     }
     return desired;

@@ -2,7 +2,7 @@ import * as pulumi from "@pulumi/pulumi";
 import type { ConsulClient } from "../../lib/consul/api/client";
 import { DesiredState, resolveSecrets, secretsOf, SecretValues } from "../../lib/contents/desired";
 import { formatChanges, formatCounts, formatKept } from "../../lib/contents/format";
-import { checkDeletions, checkKeyNames } from "../../lib/contents/guards";
+import { checkDefects, checkDeletions, checkKeyNames } from "../../lib/contents/guards";
 import { DeclaredItem, digestOf, idOf } from "../../lib/consul/kinds/model";
 import { previewChanges, Revision } from "../../lib/contents/preview";
 import type { UpdateLock } from "../../lib/update/lock";
@@ -124,6 +124,7 @@ async function reportPreview(
   else await logNow("INFO", report);
 
   checkKeyNames(changes.filter(({ before }) => before === undefined));
+  checkDefects(resolveSecrets(desired, secrets), changes);
 
   const deletions = changes.filter(({ after }) => after === undefined);
   checkDeletions(desired, previous.items, deletions);
@@ -135,9 +136,9 @@ async function reportPreview(
   }
 }
 
-/** In a preview, the output of a resource that does not exist yet has no value. */
+/** In a preview, the output of a resource that does not exist yet has no value. The substitute needs no quotes in YAML. */
 function replaceUnknown(secrets: Readonly<Record<string, unknown>> = {}): Record<string, string> {
   return Object.fromEntries(
-    Object.entries(secrets).map(([name, value]) => [name, typeof value === "string" ? value : "[unknown]"]),
+    Object.entries(secrets).map(([name, value]) => [name, typeof value === "string" ? value : "(unknown)"]),
   );
 }

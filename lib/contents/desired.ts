@@ -3,12 +3,17 @@
 
 import { existsSync } from "fs";
 import { relative, resolve } from "path";
+import { listAppServices } from "../consul/acl/applications";
+import { getSpringPermissions } from "../consul/acl/presets";
 import { exportsEntryName, failoverQueryName, Peer } from "../peering/model";
+import { findDefects } from "./defects";
+import { findAlteredSecret } from "./defects/references";
+import type { DefectContext } from "./defects/types";
 import { Checkout, gitIgnoredMessage, inspectCheckout } from "./folder/git";
 import { isReserved } from "./folder/ignore";
 import { checkValueSize, lintItem } from "./folder/lint";
 import { Folder, FolderError, readFolder } from "./folder/read";
-import { DeclaredItem, idOf, ItemRef, pathOf, Value } from "../consul/kinds/model";
+import { DeclaredItem, FileItem, idOf, ItemRef, pathOf, Value } from "../consul/kinds/model";
 import { insertSecrets, referencedSecrets } from "./secrets";
 
 /** The settings that affect contents. */
@@ -22,6 +27,8 @@ export interface ContentsSettings<Secret = unknown> {
     | readonly {
         readonly name: string;
         readonly contents?: string | undefined;
+        readonly services?: readonly string[];
+        readonly preset?: "spring" | undefined;
         readonly kv: { readonly write: readonly string[] };
       }[]
     | undefined;
@@ -54,6 +61,8 @@ export interface DesiredState {
   /** The values of the stack's secrets, for masking. Empty before `resolveSecrets`. */
   readonly secrets: readonly string[];
   readonly warnings: readonly string[];
+  /** By ID, why an item would not work. It is not written, but may stay as it is. Complete after `resolveSecrets`. */
+  readonly defects: ReadonlyMap<string, string>;
 }
 
 /** The ID of the folder that consul:contents names, as opposed to an application's folder. */
@@ -93,6 +102,8 @@ export function loadDesiredState({
 }: LoadArgs): DesiredState {
   const items = new Map<string, DeclaredItem>();
   const warnings: string[] = [];
+  const defects = new Map<string, string>();
+  const context = buildDefectContext(settings);
   const inspect = skipsGit ? (): Checkout => ({ ignored: [], missing: [] }) : inspectCheckout;
 
   const folders = sources.map((source) => {
@@ -110,7 +121,13 @@ export function loadDesiredState({
     if (errors.length > 0) throw new FolderError(`${source.id} (${source.directory})`, errors);
 
     if (checkout?.problem !== undefined) warnings.push(`${relative(".", source.directory)}: ${checkout.problem}`);
-    for (const warning of [...folder.warnings, ...folder.items.flatMap(lintItem)]) {
+    const found = listCheckedItems(folder).flatMap((item) =>
+      findDefects(item, context).map(({ message, isUncertain }) => {
+        if (!isUncertain) defects.set(idOf(item), `${item.file}: ${message}`);
+        return `${item.file}: ${message}`;
+      }),
+    );
+    for (const warning of [...folder.warnings, ...found, ...folder.items.flatMap(lintItem)]) {
       warnings.push(`${relative(".", source.directory)}/${warning}`);
     }
     return folder;
@@ -133,7 +150,25 @@ export function loadDesiredState({
     allowedDeletions,
     secrets: [],
     warnings,
+    defects,
   };
+}
+
+function buildDefectContext({ apps = [], contentsSecrets = {} }: ContentsSettings): DefectContext {
+  const names = apps.flatMap(({ name, preset, services = [] }) =>
+    preset === "spring" ? listAppServices({ name, preset, services }) : [],
+  );
+  const { prefixes, keys } = names.length > 0 ? getSpringPermissions(names) : { prefixes: [], keys: [] };
+
+  return {
+    secretNames: Object.keys(contentsSecrets),
+    isReadBySpring: (key) => [...prefixes, ...keys].some((prefix) => key.startsWith(prefix)),
+  };
+}
+
+/** A `!` line in the ignore file states that an item is meant as it is. */
+function listCheckedItems({ items, ignore }: Folder): FileItem[] {
+  return items.filter((item) => !ignore.isIncluded(item.file) && !ignore.isIncluded(pathOf(item)));
 }
 
 function checkoutErrors({ directory, checkout, ignore }: StackFolder): string[] {
@@ -213,7 +248,14 @@ export function secretsOf({ secretKeys = {}, contentsSecrets = {} }: SecretValue
 }
 
 export function resolveSecrets(desired: DesiredState, values: SecretValues): DesiredState {
-  return { ...desired, items: desired.items.map((item) => resolveItem(item, values)), secrets: secretsOf(values) };
+  const defects = new Map(desired.defects);
+  for (const item of desired.folders.flatMap(listCheckedItems)) {
+    const message = findAlteredSecret(item, values.contentsSecrets ?? {});
+    if (message !== undefined) defects.set(idOf(item), `${item.file}: ${message}`);
+  }
+
+  const items = desired.items.map((item) => resolveItem(item, values));
+  return { ...desired, items, defects, secrets: secretsOf(values) };
 }
 
 /** The folder that an undeclared item belongs in: that of an application that may write it, or else the main one. */

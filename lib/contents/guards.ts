@@ -1,11 +1,11 @@
-// Rejects a sync plan before it writes anything if it creates keys with invalid names, or deletes too many of the items
-// that the stack manages.
+// Rejects a sync plan before it writes anything if it creates keys with invalid names, writes items that would not work,
+// or deletes too many of the items that the stack manages.
 
 import { groupBy } from "../util/collections";
 import type { DesiredState } from "./desired";
 import { invalidKeyReason } from "./folder/lint";
 import { formatList } from "./format";
-import { ItemRef, pathOf } from "../consul/kinds/model";
+import { idOf, ItemRef, pathOf } from "../consul/kinds/model";
 
 /** The plan needs a decision by the user. Nothing of it was written. */
 export class PlanRejectedError extends Error {}
@@ -66,4 +66,18 @@ export function checkKeyNames(created: readonly ItemRef[]): void {
     return reason === undefined ? [] : [`"${pathOf(item)}": ${reason}`];
   });
   if (invalid.length > 0) throw new PlanRejectedError(`rename these keys:\n${formatList(invalid)}`);
+}
+
+/** Rejects only what would be written, so that a defect that Consul has already blocks no update. */
+export function checkDefects({ defects }: DesiredState, written: readonly ItemRef[]): void {
+  const messages = written.flatMap((item) => defects.get(idOf(item)) ?? []);
+  if (messages.length === 0) return;
+
+  throw new PlanRejectedError(
+    [
+      "refusing to write these files, which would not work:",
+      formatList(messages),
+      'If one is meant as it is, add "!" and its path as a line of the folder\'s .consulignore.',
+    ].join("\n"),
+  );
 }

@@ -30,3 +30,8 @@ export function insertSecrets(value: unknown, secrets: Readonly<Record<string, s
     return asJson ? JSON.stringify(secret) : secret;
   });
 }
+
+/** Replaces the references in a text, so that its syntax can be checked without the secrets. */
+export function insertPlaceholders(text: string): string {
+  return insertSecrets(text, Object.fromEntries(referencedSecrets(text).map((name) => [name, "0"]))) as string;
+}

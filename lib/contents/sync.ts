@@ -7,7 +7,7 @@ import { formatCommand } from "../util/hints";
 import { ApplyOptions, applySteps, dependsOnOtherEntry, WriteResult } from "./apply";
 import type { DesiredState } from "./desired";
 import { formatChanges, formatList, formatResult, toChange } from "./format";
-import { checkDeletions, checkKeyNames, PlanRejectedError } from "./guards";
+import { checkDefects, checkDeletions, checkKeyNames, PlanRejectedError } from "./guards";
 import { maskKnownSecrets } from "./mask";
 import { compareItems, idOf, pathOf } from "../consul/kinds/model";
 import { Observation, observe, ObserveOptions } from "./observe";
@@ -42,7 +42,7 @@ export async function planSync(client: ConsulClient, desired: DesiredState, opti
 
 /**
  * Makes Consul match the desired state. `pulumi up`, `npm start` and `contents push` all run this.
- * @throws PlanRejectedError on a conflict, a mass deletion or an invalid key
+ * @throws PlanRejectedError on a conflict, a mass deletion, an invalid key or an item that would not work
  */
 export async function sync(
   client: ConsulClient,
@@ -86,6 +86,7 @@ export async function sync(
 function checkPlan(desired: DesiredState, { steps, managed }: Plan, { named = [] }: SyncOptions): void {
   const namedIds = new Set(named.map(idOf));
   checkKeyNames(steps.filter(({ action }) => action === "create"));
+  checkDefects(desired, steps.filter(isWrite));
   checkDeletions(
     desired,
     managed,

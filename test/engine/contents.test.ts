@@ -166,6 +166,9 @@ describe("contents with the real engine", function () {
       match(comment, /3 changed.*-limit: 5\n\+limit: 7/s);
       match(comment, /dbPassword: may contain a plaintext secret/);
 
+      edit({ "main/kv/config/orders/data": "a:\n\tb: 1\n" });
+      match(await project.expectFailure("pulumi preview -s one"), /data: line 2: YAML needs spaces[^]*\.consulignore/);
+
       edit({ "main/kv": null });
       match(await previewComment(), /\*\*This deletes 3 keys/);
       match((await project.run("pulumi preview -s one")).text, /refusing to delete 3 of the 4/);

@@ -286,7 +286,7 @@ describe("contents, through npm start and npm run contents", () => {
     it("survive a change of ID, of its case, and of the node's name", async () => {
       const ID = "40e4a748-2192-161a-0510-9bf59fe950b5";
       for (const id of ["pg-3", "pg-1", "PG-1", "pg-9"]) {
-        await start({ "services/pg.json": service(id, { Check: { Name: "port", ServiceID: id } }) });
+        await start({ "services/pg.json": service(id, { Check: { Name: "port", ServiceID: id, Status: "passing" } }) });
         deepEqual(await serviceIds(), [id]);
         await run(0, "diff");
       }
@@ -633,6 +633,72 @@ describe("contents, through npm start and npm run contents", () => {
 
     it("needs a path for push", async () => {
       match(await run(2, "push"), /push needs/);
+    });
+  });
+
+  describe("a file that would not work", () => {
+    const data = "kv/config/orders/data";
+    const query = { Name: "near", Service: { Service: "${name.suffix}" } };
+    const listServed = async (): Promise<number | undefined> =>
+      (await test.consul.get<object[]>("health/service/pg?passing"))?.length;
+
+    it("is rejected before any write, by a sync and by push", async () => {
+      const message = /kv\/config\/orders\/data: line 2: YAML needs spaces instead of this tab/;
+
+      await rejects(start({ "kv/valid": "1", [data]: "server:\n\tport: 80\n" }), message);
+      match(await run(2, "push", "kv"), message);
+      await hasKeys({});
+    });
+
+    it("blocks nothing while Consul has it already, and shows no difference", async () => {
+      await test.consul.putKeys({ "config/orders/data": "server:\n\tport: 80\n", notes: "${pulumi-secret:db}\r\n" });
+      await run(0, "pull");
+      await run(0, "diff");
+
+      match(await start({ "kv/valid": "1" }), /data: line 2: [^]*1 added/);
+    });
+
+    it("is rejected if a pulled %bytes file gets a reference, which works without that suffix", async () => {
+      settings["consul:contentsSecrets"] = JSON.stringify({ db: "hunter2" });
+      await test.consul.putKeys({ "config/orders/data": "user: a\r\npassword: old\r\n" });
+      await run(0, "pull");
+      await start();
+      const edited = readFile(`${data}%bytes`).replace("old", "${pulumi-secret-json:db}");
+
+      await rejects(start({ [`${data}%bytes`]: edited }), /data%bytes: .* Remove %bytes from its name/);
+      await start({ [`${data}%bytes`]: null, [data]: edited });
+      await hasKeys({ "config/orders/data": 'user: a\npassword: "hunter2"\n' });
+    });
+
+    for (const Status of [undefined, "Passing"]) {
+      it(`is rejected if a check's Status is ${Status}, with which Consul never serves the service`, async () => {
+        const withStatus = (Status?: string): Files => ({
+          "services/pg.json": service("pg", { Check: { Name: "port", Status, Definition: { TCP: "db:5432" } } }),
+        });
+
+        await rejects(start(withStatus(Status)), /services\/pg\.json: check port: .* Status must be passing/);
+        await start({ ".consulignore": "!services/pg.json" });
+        deepEqual([await serviceIds(), await listServed()], [["pg"], 0]);
+
+        await start({ ".consulignore": null, "services/pg.json": null });
+        await start(withStatus("passing"));
+        equal(await listServed(), 1);
+      });
+    }
+
+    it("is rejected if a query has variables but no template, which Consul does not expand", async () => {
+      await rejects(start({ "queries/near.json": query }), /near\.json: Template\.Type: must be/);
+      await start({ ".consulignore": "!queries/near.json" });
+
+      equal((await test.consul.get("query/near/execute"))?.Service, "${name.suffix}");
+    });
+
+    it("is rejected if a duration has no unit, which Consul reads as nanoseconds", async () => {
+      const entry = { Kind: "service-resolver", Name: "web", ConnectTimeout: 5 };
+
+      await rejects(start({ "entries/web.json": entry }), /web\.json: ConnectTimeout: add a unit/);
+      await start({ ".consulignore": "!entries/web.json" });
+      equal((await test.consul.get("config/service-resolver/web"))?.ConnectTimeout, "5ns");
     });
   });
 

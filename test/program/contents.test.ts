@@ -6,6 +6,7 @@ import { programDir } from "../../cli/project/paths";
 import { ContentsFolder } from "../../components/contents/folder";
 import { ContentsSync } from "../../components/contents/sync";
 import { elementAt } from "../support/harness/health";
+import { writeFiles } from "../support/project/files";
 
 describe("contents folders in the program", () => {
   // Folders outside the project are rejected.
@@ -70,6 +71,16 @@ describe("contents folders in the program", () => {
       runWithPrefix("state/"),
       /app orders .*kv\/config\/limit: outside the application's kv\.write \(state\/\)/s,
     );
+  });
+
+  it("are rejected in an offline preview if an application with the preset would ignore a key", async () => {
+    const apps = JSON.stringify([{ name: "orders", namespace: "shop", preset: "spring" }]);
+    writeFiles(folder, { "kv/config/orders/application.yml": "a: 1\n" });
+
+    await rejects(
+      runFixture("prod", (config) => Object.assign(config, settings, { "consul:apps": apps })),
+      /refusing to write .* Spring ignores this key/s,
+    ).finally(() => writeFiles(folder, { "kv/config/orders": null }));
   });
 
   it("are rejected up front if the folder is invalid or another stack manages the servers", async () => {

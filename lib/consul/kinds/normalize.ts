@@ -34,6 +34,15 @@ export function normalize(item: Item): Json {
   return transform(item.value, apiTypeOf(item), rule) as Json;
 }
 
+/** The fields of an object that hold a duration, as they are written. */
+export function listDurations(item: Item): { field: string; value: unknown }[] {
+  const durations: { field: string; value: unknown }[] = [];
+  transform(item.value, apiTypeOf(item), (value, field, struct) => {
+    if (fieldType(struct, field) === "duration") durations.push({ field, value });
+  });
+  return durations;
+}
+
 function apiTypeOf({ kind, name }: Item): string {
   if (kind === "queries") return "PreparedQueryDefinition";
   if (kind === "services") return "CatalogRegistration";

@@ -39,7 +39,7 @@ export function parseJson(text: string): unknown {
 }
 
 function parseYaml(text: string): unknown[] {
-  const values = parseYamlDocuments(text, { stringKeys: true }).map((document): unknown => {
+  const values = parseYamlDocuments(text, { stringKeys: true, merge: true }).map((document): unknown => {
     const [error] = document.errors;
     if (error) {
       throw new Error(`line ${error.linePos?.[0].line ?? "?"}: ${error.message.split(/ at line |\n/)[0] ?? ""}`);

@@ -93,6 +93,17 @@ export function checkPatterns(text: string): void {
   const roots: readonly string[] = Object.values(directories);
 
   for (const [i, line] of text.split("\n").entries()) {
+    if (
+      roots.some((root) =>
+        line
+          .trim()
+          .replace(/^[!./\\]+/, "")
+          .startsWith(`${root}\\`),
+      )
+    ) {
+      throw new Error(`line ${i + 1} matches nothing: separate directories with /`);
+    }
+
     const root = /^!?\/?([^#!*?[/]+)\/./.exec(line.trim())?.[1];
     if (root !== undefined && !roots.includes(root)) {
       throw new Error(`line ${i + 1} matches nothing: a path must start with ${roots.join("/, ")}/`);

@@ -3,9 +3,9 @@
 import { extname } from "path";
 import { formatDocsPath } from "../../util/hints";
 import { parseYamlDocuments } from "../../util/yaml";
-import { looksSecret, textOfItem } from "../mask";
+import { looksSecret } from "../mask";
 import type { Item, ItemRef } from "../../consul/kinds/model";
-import { insertSecrets, referencedSecrets } from "../secrets";
+import { insertPlaceholders } from "../secrets";
 import { isTerraformState } from "../terraform-state";
 import { parseJson } from "../../consul/kinds/parse";
 
@@ -53,11 +53,7 @@ export function lintItem(item: Item & { readonly file: string }): string[] {
   const secret = looksSecret(item)
     ? `may contain a plaintext secret. See Secrets in ${formatDocsPath("operations/contents.md")}`
     : undefined;
-  const isMisspelled = /\$\{\s*pulumi.?secret/i.test(String(insertSecrets(textOfItem(item), {})));
-  const reference = isMisspelled
-    ? "has a misspelled reference, which is published as text. Write ${pulumi-secret:NAME}"
-    : undefined;
-  return [invalidKeyReason(item), syntaxWarning(item), reference ?? secret].flatMap((warning) =>
+  return [invalidKeyReason(item), syntaxWarning(item), secret].flatMap((warning) =>
     warning === undefined ? [] : [`${item.file}: ${warning}`],
   );
 }
@@ -66,11 +62,7 @@ function syntaxWarning({ name, value }: Item): string | undefined {
   const extension = extname(name).toLowerCase();
   if (typeof value !== "string" || ![".json", ".yml", ".yaml"].includes(extension)) return undefined;
 
-  const text = insertSecrets(
-    value,
-    Object.fromEntries(referencedSecrets(value).map((secret) => [secret, "0"])),
-  ) as string;
-
+  const text = insertPlaceholders(value);
   try {
     if (extension !== ".json") {
       const [error] = parseYamlDocuments(text).flatMap(({ errors }) => errors);

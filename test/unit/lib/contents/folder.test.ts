@@ -204,9 +204,14 @@ describe("the contents folder", () => {
     deepEqual((readValues()["mesh/mesh"] as Json).Meta, { a: "007", b: "0x1F", c: "True", "1.10": "2.50", e: "2.50" });
   });
 
-  it("warns about a misspelled secret reference", () => {
-    addFiles({ "kv/a": "${pulumi_secret:db}" });
-    match(loadStack(folder, "prod", { contents: "." }).warnings.join(), /kv\/a: has a misspelled reference,/);
+  it("expands YAML's merge keys", () => {
+    addFiles({ "entries/all.yaml": "- &a { Kind: service-defaults, Name: a, Protocol: http }\n- { <<: *a, Name: b }" });
+    deepEqual(readValues()["service-defaults/b"], { Kind: "service-defaults", Name: "b", Protocol: "http" });
+  });
+
+  it("rejects an ignore pattern with Windows' separator, which would match nothing", () => {
+    addFiles({ ".consulignore": "kv/a\\[0]\nkv\\config\\last-run\n" });
+    deepEqual(readFolder(folder).errors, [".consulignore: line 2 matches nothing: separate directories with /"]);
   });
 
   it("rejects a field that is set twice, such as a second entry in an HCL file", () => {

@@ -1,0 +1,12 @@
+// Finds items that Consul stores, but that do not work as their author meant. Messages never quote a key's value.
+
+import type { FileItem } from "../../consul/kinds/model";
+import { findObjectDefect } from "./objects";
+import { findReferenceDefect } from "./references";
+import { findSpringDefect } from "./spring";
+import type { Defect, DefectContext } from "./types";
+
+export function findDefects(item: FileItem, context: DefectContext): Defect[] {
+  const own = item.kind === "keys" ? findSpringDefect(item, context) : findObjectDefect(item);
+  return [findReferenceDefect(item, context), own].filter((defect) => defect !== undefined);
+}

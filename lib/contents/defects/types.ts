@@ -1,0 +1,13 @@
+export interface Defect {
+  /** The cause and the fix. */
+  readonly message: string;
+  /** True if the item may be right for a reader that the stack does not know. It then causes only a warning. */
+  readonly isUncertain?: boolean;
+}
+
+export interface DefectContext {
+  /** The names in consul:contentsSecrets. */
+  readonly secretNames: readonly string[];
+  /** Whether `preset: spring` lets an application of the stack read a key. */
+  readonly isReadBySpring: (key: string) => boolean;
+}

@@ -1,0 +1,127 @@
+import { deepEqual, doesNotMatch, match, throws } from "assert/strict";
+import { checkDefects } from "../../../../lib/contents/guards";
+import { loadStack, StackSettings } from "../../../support/project/contents-project";
+import { Files, writeFiles } from "../../../support/project/files";
+import { useTempDirPerTest } from "../../../support/runner/temp-dir";
+
+const data = "kv/config/orders/data";
+const orders = { name: "orders", preset: "spring", kv: { write: [] } } as const;
+const contentsSecrets = { db: "hunter2", comment: "hunter #2", octal: "0123", quote: 'hunter"2', pin: "1234" };
+
+const service = (fields: object): object => ({
+  Node: "db",
+  Address: "db.example",
+  Service: { Service: "pg" },
+  ...fields,
+});
+const defaults = (fields: object): object => ({ Kind: "service-defaults", Name: "web", ...fields });
+const template = { Type: "name_prefix_match" };
+
+type Case = readonly [path: string, content: Files[string]];
+
+// The YAML and the properties were compared with Spring Cloud Consul 5.0.4.
+const rejected: readonly (readonly [...Case, RegExp])[] = [
+  [data, "a:\n\tb: hunter2\n", /line 2: YAML needs spaces/],
+  [data, "a: 1\nb:\thunter2\n", /line 2: YAML needs spaces/],
+  [data, "a: 1\n\t\nb: 2\n", /line 2: YAML needs spaces/],
+  [data, "a: |\n  x\nb:\n  -\tc\n", /line 4: YAML needs spaces/],
+  [`${data}%bytes`, "a:\r\n\tb: 1\r\n", /line 2: YAML needs spaces/],
+  ["kv/config/application,prod/data", "a: 1\na: 2\n", /line 2: invalid YAML \(duplicated/],
+  ["kv/config/orders.yml", 'a: "hunter2\n', /invalid YAML/],
+  [data, "a:\n    b: 1\n  c: 2\n", /line 3: invalid YAML/],
+  [data, "password: *hunter2\n", /invalid YAML \(unidentified alias\)/],
+  [data, "on-profile: !hunter2\n", /invalid YAML \(unknown tag\)/],
+  [data, "version: @project.version@\n", /invalid YAML/],
+  [data, "greeting=你好\n", /ISO-8859-1/],
+  [data, Buffer.from("a: 1\n", "utf16le"), /UTF-16 without a byte-order mark/],
+  ["kv/config/orders/application.yml", "a: 1\n", /Spring ignores this key.* kv\/config\/orders\/data/],
+  ["kv/config/orders,prod/application-prod.properties", "a=1\n", /kv\/config\/orders,prod\/data/],
+  ["kv/config/application/data.yaml", "a: 1\n", /kv\/config\/application\/data/],
+  ["kv/a%bytes", "${pulumi-secret:db}", /reference to a secret stays text/],
+  ["kv/a%bytes", "a: ${pulumi-secret-json:unset}\r\n", /reference to a secret stays text/],
+  ["kv/a", "${pulumi_secret:db}", /misspelled reference/],
+  [data, "password=${pulumi-secret-json:db}\n", /quotes that pulumi-secret-json adds/],
+  [data, "password: '${pulumi-secret-json:db}'\n", /quotes that pulumi-secret-json adds/],
+  [data, "header: Bearer ${pulumi-secret-json:db}\n", /quotes that pulumi-secret-json adds/],
+  [data, "url: mysql://app:${pulumi-secret-json:db}@db\n", /quotes that pulumi-secret-json adds/],
+  ["entries/a.json", defaults({ Meta: { a: "${pulumi-secret-json:db}" } }), /quotes that pulumi-secret-json adds/],
+  [data, "a:\n  password: ${pulumi-secret:comment}\n", /line 2: the secret comment needs quoting/],
+  [data, "password: ${pulumi-secret:octal}\n", /the secret octal needs quoting/],
+  ["kv/a.json", '{\n"password": "${pulumi-secret:quote}",\n"a": 1\n}', /the secret quote needs quoting/],
+  ["services/a.json", service({ Checks: [{ Name: "tcp" }] }), /check tcp: .* Status must be/],
+  ["services/a.json", service({ Check: { Status: "passing" } }), /needs a Name or CheckID/],
+  ["services/a.json", service({ Check: { Name: "a", Status: "passing", ServiceID: "db" } }), /service's ID, pg/],
+  ["services/a.json", service({ Address: "db.example:5432" }), /Address: must be only a host/],
+  ["services/a.json", service({ Service: { Service: "pg", Address: "https://db" } }), /Address: must be only a host/],
+  ["queries/a.json", { Name: "a" }, /Service\.Service: required/],
+  ["queries/a.json", { Name: "a", Template: { Regexp: "a" }, Service: { Service: "a" } }, /Template\.Type/],
+  ["queries/a.json", { Name: "a", Template: template, Service: { Service: "${match(1)}" } }, /Template\.Regexp/],
+  ["entries/a.json", defaults({ Name: "web-*" }), /Name: Consul matches no prefix/],
+  ["entries/a.json", defaults({ Protocol: "https" }), /Protocol: must be one of/],
+  ["entries/a.hcl", 'Kind = "service-resolver"\nName = "a"\nConnectTimeout = "15"', /ConnectTimeout: add a unit/],
+];
+
+const accepted: readonly Case[] = [
+  [data, "a=1\n\tb\t=\t2\nc: x: y\n! 注释\nd=é\n"],
+  [data, 'a: b\t# c\td\nscript: |\n  x=你\n  \ty\nc: "x\ty"\n'],
+  [data, 'x:\n  a: [\n  1\n]\n  b: "c\nd"#e\n---\nx: ${Y:1}\n'],
+  [data, '{\n\t"a": 1\n}'],
+  [data, "a: ${pulumi-secret-json:quote}\nb: [${pulumi-secret-json:db}]\nc:\n  - ${pulumi-secret-json:octal}\n"],
+  [data, 'a: ${pulumi-secret:db}\nb: ${pulumi-secret:pin}\nc: "${pulumi-secret:comment}"\n'],
+  [data, "a=${pulumi-secret:comment}\n"],
+  ["kv/a.json", '{"a":${pulumi-secret-json:quote}}'],
+  ["kv/config/orders/routes.yml", "a: 1\n"],
+  ["kv/other/data", "a:\n\tb: 1\n"],
+  ["services/a.json", service({ Address: "fd00::1", Check: { Name: "a", Status: "critical", ServiceID: "pg" } })],
+  ["services/a.json", service({ Address: "${pulumi-secret:db}" })],
+  ["queries/a.json", { Name: "a", Template: template, Service: { Service: "${name.suffix}" } }],
+  ["entries/a.json", { Kind: "service-intentions", Name: "*", Sources: [{ Name: "a", Action: "deny" }] }],
+  ["entries/a.json", { Kind: "service-resolver", Name: "a", ConnectTimeout: 5e9, RequestTimeout: "0" }],
+];
+
+describe("files that Consul stores, but that would not work", () => {
+  const folder = useTempDirPerTest();
+
+  /** Throws as a sync to an empty cluster would. @returns the warnings, except those about plaintext secrets */
+  function check(files: Files, settings: StackSettings = { apps: [orders] }): string[] {
+    writeFiles(folder, files);
+    const desired = loadStack(folder, "prod", { contents: ".", contentsSecrets, ...settings });
+
+    checkDefects(desired, desired.items);
+    return desired.warnings.filter((warning) => !warning.includes("plaintext secret"));
+  }
+
+  const formatCase = (path: string, content: unknown): string =>
+    `${path} with ${JSON.stringify(content).slice(0, 110)}`;
+
+  for (const [path, content, message] of rejected) {
+    it(`rejects ${formatCase(path, content)}`, () => {
+      throws(
+        () => check({ [path]: content }),
+        (error: Error) => {
+          match(error.message, message);
+          doesNotMatch(error.message, /hunter/);
+          return error.message.includes(`${path}: `);
+        },
+      );
+    });
+  }
+
+  for (const [path, content] of accepted) {
+    it(`accepts ${formatCase(path, content)}`, () => deepEqual(check({ [path]: content }), []));
+  }
+
+  it("only warns about a key that Spring ignores, if no application of the stack has the preset", () => {
+    match(check({ "kv/config/orders/application.yml": "a: 1\n" }, {}).join(), /Spring ignores this key/);
+  });
+
+  it("only warns about a reference that pull has kept as text, if the stack has no such secret", () => {
+    match(check({ "kv/a%bytes": "${pulumi-secret:unset}" }).join(), /stays text/);
+  });
+
+  it("accepts a file that the ignore file includes, without a warning", () => {
+    const files = { "kv/config/orders/application.yml": "a: ${pulumi-secret:comment}\n" };
+
+    deepEqual(check({ ...files, ".consulignore": "!kv/config/*/application.yml" }), []);
+  });
+});
