@@ -16,6 +16,19 @@ describe("the runbook for a leaked credential", function () {
     defer(() => prod.stop());
   });
 
+  it("locks out the old passphrase when someone leaves, and keeps the stack's secrets", async () => {
+    const { project } = prod;
+    const read = "pulumi config get note -s prod";
+    await project.expectSuccess("pulumi config set --secret note kept -s prod");
+
+    const withTypedPassphrase = { start: (script: string) => prod.start(`echo 'a new one' | (\n${script}\n)`) };
+    await prod.open("docs/runbooks/token-leaked.md").run("change-secrets-provider", { shell: withTypedPassphrase });
+
+    match(await project.expectFailure(read), /incorrect passphrase/);
+    project.envVars.PULUMI_CONFIG_PASSPHRASE = "a new one";
+    match(await project.expectSuccess(`${read} && pulumi config rm note -s prod && pulumi up -s prod`), /^kept/);
+  });
+
   it("replaces every credential, and finds a token that the intruder created", async () => {
     const page = prod.open("docs/runbooks/token-leaked.md");
     const leaked = prod.readFile("management-token");
@@ -24,6 +37,7 @@ describe("the runbook for a leaked credential", function () {
       prod.api("consul-1").put<{ AccessorID: string }>("acl/token", backdoor),
     );
 
+    page.skip("change-secrets-provider", "the previous test runs it");
     await page.run("rotate management-token");
     const { stdout } = await page.run("acl token list", { retry: true });
     match(stdout, new RegExp(`${AccessorID}\tglobal-management\tMonitoring`));
@@ -39,7 +53,7 @@ describe("the runbook for a leaked credential", function () {
     await page.run("rotate agent-token");
     await page.run("consul members", { retry: true });
     await page.run("rotate gossip");
-    page.skip("rotate app-token", "local clusters have no applications; see test/engine/rotate.test.ts");
+    page.skip("rotate app-token", "local clusters have no applications; see rotate.test.ts and teams.test.ts");
 
     const withPastedToken = { start: (script: string) => prod.start(`echo ${leaked} | (\n${script}\n)`) };
     const revoked = await page.run("Leaked token", { shell: withPastedToken, retry: true });

@@ -3,15 +3,34 @@ import { connectToApi } from "../../../lib/kubernetes/api";
 import { describeBlockers } from "../../../lib/kubernetes/workload-restart";
 import { listTokenUsers, planSecretRestarts, restartSecretUsers } from "../../../lib/kubernetes/secret-users";
 import { formatWorkload } from "../../../lib/kubernetes/workload";
-import { getAccessName, getAppSecretName, getHolderTokenName } from "../../../lib/update/resource-names";
+import {
+  getAccessName,
+  getAppSecretName,
+  getHolderTokenName,
+  parseGeneration,
+} from "../../../lib/update/resource-names";
+import { groupBy } from "../../../lib/util/collections";
 import { formatSecretCommand } from "../../../lib/util/hints";
 import { revokesPreviousToken } from "../../../settings/apps";
 import type { Deployment } from "../../deployment/deployment";
 import { formatReference } from "../../deployment/hints";
 import { showProgress } from "../../framework/output";
 import type { DeployTarget } from "../../operation/targets";
-import { planAppTokenRotation } from "./phases";
-import { listDeployedGenerations, Subject } from "./subject";
+import { planAppTokenRotation, Rotation } from "./phases";
+import type { Subject } from "./subject";
+
+/** How far the rotation of an application's token has come. */
+export interface AppRotation {
+  readonly target: DeployTarget;
+  readonly app: NonNullable<Deployment["settings"]["apps"]>[number];
+  /** Its position in `consul:apps`. */
+  readonly index: number;
+  /** Whether another generation than the one in the settings is deployed. */
+  readonly isPending: boolean;
+  /** Whether the generation in the settings is deployed. */
+  readonly isIssued: boolean;
+  readonly rotation: Rotation;
+}
 
 /**
  * Describes the rotation of an application's token.
@@ -23,16 +42,34 @@ export async function inspectAppToken(
   step: boolean,
 ): Promise<Subject> {
   const target = selectTarget(name, candidates);
+  const selected = (await listAppRotations(target)).find(({ app }) => app.name === name);
+  if (selected === undefined) throw new Error(`${target.deployment.name} has no application ${name}`);
+
+  return describeAppToken(selected, step);
+}
+
+export async function listAppRotations(target: DeployTarget): Promise<AppRotation[]> {
   const { apps = [] } = target.deployment.settings;
-  const index = apps.findIndex((app) => app.name === name);
-  const app = apps[index];
-  if (app === undefined) throw new Error(`${target.deployment.name} has no application ${name}`);
-
   const access = getAccessName(target.deployment.component);
-  const deployed = await listDeployedGenerations(target, (generation) => getHolderTokenName(access, name, generation));
-  const isPending = deployed.some((generation) => generation !== app.tokenGeneration);
+  const resources = apps.length === 0 ? [] : await target.deployer.listResourceNames();
+  const byStem = groupBy(resources, (resource) => resource.replace(/\d+$/, ""));
 
-  const isIssued = deployed.includes(app.tokenGeneration);
+  return apps.map((app, index) => {
+    const getName = (generation: number): string => getHolderTokenName(access, app.name, generation);
+    const candidates = byStem.get(getName(1).slice(0, -1)) ?? [];
+    const deployed = candidates.flatMap((resource) => parseGeneration(resource, getName) ?? []);
+
+    const isPending = deployed.some((generation) => generation !== app.tokenGeneration);
+    const isIssued = deployed.includes(app.tokenGeneration);
+    return { target, app, index, isPending, isIssued, rotation: planAppTokenRotation(app, index, isPending) };
+  });
+}
+
+export async function describeAppToken(
+  { target, app, index, isPending, isIssued }: AppRotation,
+  step: boolean,
+): Promise<Subject> {
+  const { name } = app;
   const isRevocationNext = isIssued && isPending && !revokesPreviousToken(app);
   const warnings = step && isRevocationNext ? await listRevocationWarnings(target.deployment, name, app.namespace) : [];
 

@@ -24,6 +24,10 @@ const actions: Record<Credential, ActionHelp> = {
     summary: "the ACL token of an entry in consul:apps",
     impact: "Restarts the workloads that use its Secret.",
   },
+  "app-tokens": {
+    summary: "the ACL tokens of all entries in consul:apps",
+    impact: "Restarts their workloads, one application at a time. On a server stack, it includes the agent stacks.",
+  },
 };
 
 const procedure = `Edits the stack file and runs \`pulumi up\` for each phase, on the stack of the servers and on the \
@@ -68,7 +72,9 @@ function defineRotation(credential: Credential, overrides: DeploymentOptions): S
 
     ({ args: [appName], options: { step } }) => {
       if (takesName && appName === undefined) {
-        throw new UsageError("app-token needs the name of an application in consul:apps");
+        throw new UsageError(
+          "app-token needs the name of an application in consul:apps. For all of them, use app-tokens",
+        );
       }
 
       const request = { credential, appName, step };

@@ -5,7 +5,7 @@ import type { PlainSettings } from "../../../settings";
 import { AppTokenSettings, revokesPreviousToken } from "../../../settings/apps";
 import type { Edit } from "../../project/edit-stack-file";
 
-export type Credential = "gossip" | "ca" | "agent-token" | "management-token" | "app-token";
+export type Credential = "gossip" | "ca" | "agent-token" | "management-token" | "app-token" | "app-tokens";
 
 export interface Phase {
   readonly title: string;
@@ -16,10 +16,14 @@ export interface Phase {
 }
 
 export interface Rotation {
-  /** The generation that is in use afterwards. */
-  readonly generation: number;
+  /** The generation that is in use afterwards. Undefined for several credentials. */
+  readonly generation?: number;
   /** The phases that remain. The first has no edits if the rotation has already started. */
   readonly phases: readonly Phase[];
+}
+
+export function isNewRotation({ phases }: Rotation): boolean {
+  return phases[0]?.edits.length !== 0;
 }
 
 /** A credential of which nodes accept several generations while they switch from one to the next. */
@@ -122,6 +126,9 @@ export function planManagementTokenRotation(
   return { generation, phases: isNew ? phases : resumeAt(isOldTokenValid ? 0 : 1, phases) };
 }
 
+/** The titles of the phases, in order. */
+export const appTokenPhases = { issue: "Issue a new token", revoke: "Revoke the old token" };
+
 /**
  * @param index the application's position in `consul:apps`
  * @param warnings about revoking the old token
@@ -141,13 +148,13 @@ export function planAppTokenRotation(
   const revoke: Edit = { path: ["apps", index, "revokedGeneration"], value: generation - 1 };
   const phases: Phase[] = [
     {
-      title: "Issue a new token",
+      title: appTokenPhases.issue,
       edits: [
         { path: ["apps", index, "tokenGeneration"], value: generation },
         ...(revokeOldToken ? [{ path: ["apps", index, "revokeOldToken"], value: undefined } as const] : []),
       ],
     },
-    { title: "Revoke the old token", edits: [revoke], warnings },
+    { title: appTokenPhases.revoke, edits: [revoke], warnings },
   ];
   return { generation, phases: isNew ? phases : resumeAt(isOldTokenValid ? 0 : 1, phases) };
 }

@@ -15,18 +15,22 @@ import {
 import { editStackFile, formatEdit } from "../../project/edit-stack-file";
 import { readStackFile } from "../../project/stack-file";
 import { inspectAppToken } from "./app-token";
+import { inspectAppTokens } from "./app-tokens";
 import { inspectManagementToken } from "./management-token";
-import type { Phase } from "./phases";
+import { isNewRotation, Phase, Rotation } from "./phases";
 import { assertServerPodsHealthy } from "./server-pods";
 import { inspectClusterCredential, RotateRequest, Subject } from "./subject";
 
 /** The clusters that a rotation locks. */
-export async function findClusters(selected: Deployment, { appName, step }: RotateRequest): Promise<Deployment[]> {
+export async function findClusters(
+  selected: Deployment,
+  { credential, appName, step }: RotateRequest,
+): Promise<Deployment[]> {
   // --step changes only a file. For a ConsulCluster, the command only prints the edits.
   if (step || selected.component !== undefined) return [];
 
   // The stack of an application rotates its token without the servers' stack, which may be in another project.
-  return [hasApp(selected, appName) ? selected : await openServersDeployment(selected)];
+  return [credential === "app-tokens" || hasApp(selected, appName) ? selected : await openServersDeployment(selected)];
 }
 
 function hasApp({ settings: { apps = [] } }: Deployment, appName: string | undefined): boolean {
@@ -35,9 +39,38 @@ function hasApp({ settings: { apps = [] } }: Deployment, appName: string | undef
 
 /** Works out the steps that remain of a rotation. Changes nothing. */
 export async function planRotation(selected: Deployment, request: RotateRequest): Promise<Plan> {
-  const subject = await inspect(selected, request);
-  const isNew = subject.rotation.phases[0]?.edits.length !== 0;
-  const title = `${isNew ? "Rotate" : "Resume the rotation of"} ${subject.name}, to generation ${subject.rotation.generation}`;
+  if (request.credential === "app-tokens") return planAppTokens(selected, request);
+  return planSubject(await inspect(selected, request.credential, request), request);
+}
+
+async function planAppTokens(selected: Deployment, request: RotateRequest): Promise<Plan> {
+  const { serversStack } = selected.settings;
+  const targets = serversStack === undefined ? await openTargets(selected, selected) : [await openTarget(selected)];
+  const subjects = await inspectAppTokens(targets, request.step ?? false);
+
+  const plans: Plan[] = [];
+  for (const subject of subjects) plans.push(await planSubject(subject, request));
+
+  const conclusions = plans.map(({ conclusion }) => conclusion);
+  if (!subjects.every(({ rotation }) => isNewRotation(rotation))) {
+    conclusions.push("This run started no rotation. One with no rotation under way replaces every token.");
+  }
+  if (serversStack !== undefined) conclusions.push(`To include other agent stacks, use --stack ${serversStack}.`);
+
+  return {
+    title: plans.map(({ title }) => title).join("\n"),
+    steps: plans.flatMap(({ steps }) => steps),
+    conclusion: conclusions.join("\n"),
+  };
+}
+
+function formatGeneration({ generation }: Rotation, separator: string): string {
+  return generation === undefined ? "" : `${separator}to generation ${generation}`;
+}
+
+async function planSubject(subject: Subject, request: RotateRequest): Promise<Plan> {
+  const isNew = isNewRotation(subject.rotation);
+  const title = `${isNew ? "Rotate" : "Resume the rotation of"} ${subject.name}${formatGeneration(subject.rotation, ", ")}`;
 
   const [{ deployment }] = subject.targets;
   if (deployment.component !== undefined) return { title, steps: [], conclusion: describeProgramEdits(subject) };
@@ -47,7 +80,7 @@ export async function planRotation(selected: Deployment, request: RotateRequest)
   if (request.step) return { title, ...(await planNextEdit(subject)) };
 
   if (isNew) {
-    if (request.credential !== "app-token") await assertServerPodsHealthy(deployment);
+    if (!request.credential.startsWith("app-token")) await assertServerPodsHealthy(deployment);
     await assertDeployed(subject.targets);
   }
   return { title, ...planAllPhases(subject, isNew) };
@@ -55,7 +88,8 @@ export async function planRotation(selected: Deployment, request: RotateRequest)
 
 async function inspect(
   deployment: Deployment,
-  { credential, appName = "", step = false }: RotateRequest,
+  credential: Exclude<RotateRequest["credential"], "app-tokens">,
+  { appName = "", step = false }: RotateRequest,
 ): Promise<Subject> {
   if (hasApp(deployment, appName)) return inspectAppToken(appName, [await openTarget(deployment)], step);
 
@@ -83,7 +117,7 @@ function planAllPhases(subject: Subject, isNew: boolean): Omit<Plan, "title"> {
   }
   if (finish !== undefined) steps.push(finish);
 
-  const conclusion = `Rotated ${name} to generation ${rotation.generation}. Commit ${getFileName(targets[0].deployment)}.`;
+  const conclusion = `Rotated ${name}${formatGeneration(rotation, " ")}. Commit ${getFileName(targets[0].deployment)}.`;
   return { steps, conclusion: note === undefined ? conclusion : `${conclusion}\n${note}` };
 }
 

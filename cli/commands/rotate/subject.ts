@@ -40,7 +40,7 @@ export interface Subject {
   readonly note?: string;
 }
 
-type ClusterCredential = Exclude<Credential, "management-token" | "app-token">;
+type ClusterCredential = Exclude<Credential, "management-token" | "app-token" | "app-tokens">;
 
 const clusterCredentials = {
   gossip: { noun: "gossip key", plan: planGossipRotation, resource: "gossipKey", output: "gossipKeys", stale: "key" },
