@@ -528,6 +528,45 @@ describe("a finding of status about an application", function () {
     });
   });
 
+  describe("that is a team with a prefix", () => {
+    const team = { name: "shop", namespace: "shop", preset: "spring", services: ["shop-*"] };
+    const buildService = (name: string): Workload => ({
+      name,
+      labels: { [appLabel]: team.name },
+      variables: { SERVICE: name },
+    });
+
+    before(() => testbed.deployStack({ apps: [team] }));
+
+    it("is none for a second service, which needs no change to the stack, and leaves with its pods", async () => {
+      for (const name of ["shop-cart", "shop-search"]) {
+        await testbed.deploy(buildService(name));
+        await testbed.expectNoFinding();
+        await testbed.waitFor("it has no instance", async () => equal((await listInstances(name)).length, 1));
+      }
+
+      await testbed.removeWorkloads();
+      await testbed.waitFor("an instance remains", async () => deepEqual(await listInstances("shop-search"), []));
+    });
+
+    it("names a service with another team's prefix, which cannot register", async () => {
+      await testbed.deploy(buildService("shop-cart"));
+      await testbed.deploy(buildService("pay-ledger"));
+
+      await testbed.expectFinding(/^the pod shop\/pay-ledger-\S+ waits .* can register only shop-\*/);
+      deepEqual(await listInstances("pay-ledger"), []);
+    });
+
+    it("gives a preview namespace a prefix of its own", async () => {
+      await testbed.deploy(buildService("shop-cart"));
+      await testbed.deploy({ ...buildService("shop-cart"), namespace: "preview" });
+
+      await testbed.expectFinding(
+        /`{ name: preview-shop, namespace: preview, services: \[preview-shop-\*\], preset: spring }`/,
+      );
+    });
+  });
+
   describe("that drains too briefly", () => {
     const stack = { apps: [{ ...orders, drainSeconds: 20 }] };
     const brief = (cause: string) => new RegExp(`^calls can fail .* drainSeconds of orders is 20, but ${cause}`);
