@@ -4,7 +4,7 @@ import { parseUrn } from "../lib/util/urn";
 export const operationsBySeverity = ["create", "update", "delete", "replace", "unknown"] as const;
 
 export type Operation = (typeof operationsBySeverity)[number];
-export type StatefulKind = "server" | "disk" | "key" | "backup";
+export type StatefulKind = "server" | "namespace" | "disk" | "key" | "backup";
 
 /** The planned change to one resource. */
 export interface Change {

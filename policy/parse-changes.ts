@@ -24,7 +24,7 @@ interface State {
 const statefulTypes: readonly [pattern: RegExp, kind: StatefulKind][] = [
   [/^alicloud:ecs\/instance:Instance$/, "server"],
   [/^kubernetes:apps\/v1:StatefulSet$/, "server"],
-  [/^kubernetes:core\/v1:Namespace$/, "server"],
+  [/^kubernetes:core\/v1:Namespace$/, "namespace"],
   [/^alicloud:ecs\/ecsDisk:EcsDisk$/, "disk"],
   [/^kubernetes:core\/v1:PersistentVolume(Claim)?$/, "disk"],
   [/^tls:index\/(privateKey:PrivateKey|selfSignedCert:SelfSignedCert)$/, "key"],

@@ -1,5 +1,6 @@
 // The comment on a pull request, in Markdown. What a reviewer must not miss comes first, and so survives truncation.
 
+import { groupBy } from "../lib/util/collections";
 import type { Approval } from "./approval";
 import { Change, isTokenRemoval } from "./change";
 import type { Commit, MissingCommit } from "./commit";
@@ -22,6 +23,8 @@ export interface Review {
   readonly deployedWarnings?: readonly string[];
   /** `unknown` if the settings could not be compared with the deployed ones. */
   readonly risks?: readonly Risk[] | "unknown";
+  /** Set if the update changes the version of Consul. */
+  readonly upgrade?: { readonly from: string; readonly to: string } | undefined;
   readonly approval?: Approval;
 }
 
@@ -37,6 +40,7 @@ const maxReportLength = 60_000;
 const maxDiffLength = 30_000;
 const maxMessageLength = 1500;
 const maxListedErrors = 20;
+const maxUnfoldedRows = 20;
 
 // Functions that return a list return paragraphs.
 
@@ -45,24 +49,29 @@ export function formatReport(review: Review): string {
   const notices = formatNotices(review);
   const isEmpty = changes.length === 0 && notices.length === 0;
   const isFirstUpdate = changes.some(({ type, op }) => type === "pulumi:pulumi:Stack" && op === "create");
+  const { shown, folded } = foldChanges(changes);
 
   return formatComment(review, [
     ...notices,
-    ...(isEmpty ? [] : formatEffects(effects)),
+    ...(isEmpty ? [] : formatEffects([...describeUpgrade(review), ...effects])),
     formatDeletionWarning(contentsDiff) + formatVerdict(review),
     ...(risks === "unknown" && !isFirstUpdate ? [uncomparedSettings] : []),
-    ...(isEmpty ? ["No resource changes."] : formatTable(changes)),
+    ...(isEmpty ? ["No resource changes."] : formatTable(shown)),
     ...formatDiff(contentsDiff),
+    ...formatFoldedTable(folded),
   ]);
 }
 
 /** The comment for a preview that did not finish. */
 export function formatFailureReport(review: Review, failure: Failure): string {
+  // A Stash exists only in the Pulumi state.
+  const { shown, folded } = foldChanges(review.changes.filter(({ type }) => type !== "pulumi:index:Stash"));
+
   return formatComment(review, [
     ...formatFailure(failure),
     ...formatNotices(review),
-    // A Stash exists only in the Pulumi state.
-    ...formatTable(review.changes.filter(({ type }) => type !== "pulumi:index:Stash")),
+    ...formatTable(shown),
+    ...formatFoldedTable(folded),
   ]);
 }
 
@@ -182,6 +191,12 @@ function formatList(items: readonly string[]): string {
   return items.map((item) => `- ${item}`).join("\n");
 }
 
+function describeUpgrade({ upgrade }: Review): Effect[] {
+  return upgrade
+    ? [{ subject: "Consul", effect: `its version will change from ${upgrade.from} to ${upgrade.to}` }]
+    : [];
+}
+
 function formatEffects(effects: readonly Effect[]): string[] {
   const items = effects.map(({ subject, effect }) => `**${formatText(subject)}:** ${formatText(effect)}`);
   return formatSection("What the update does", items);
@@ -206,9 +221,11 @@ function formatVerdict(review: Review): string {
   const key = contentsDiff === "" ? "key" : "credential";
   if (destructive.length === 0) return `${systemDisks}No ${kept} or ${key} is replaced or deleted.`;
 
+  const kinds = [...new Set(destructive.map(({ destroys }) => destroys))];
+  const subject = kinds.includes("namespace") ? kinds.join(" or a ") : "server, disk, key or backup";
   const finding = destructive.every(isTokenRemoval)
     ? `**${destructive.length} of these changes would delete an ACL token.** No ${kept} or backup is replaced or deleted.`
-    : `**${destructive.length} of these changes would replace or delete a server, disk, key or backup.**`;
+    : `**${destructive.length} of these changes would replace or delete a ${subject}.**`;
   return `${systemDisks}${finding} ${formatApproval(review)}`;
 }
 
@@ -228,6 +245,21 @@ function formatApproval({ approval, missingCommit }: Review): string {
 
   const advice = "Do not approve this before the branch is up to date.";
   return missingCommit.isCertain ? advice : `${advice} If it is, and this is intended, it needs \`${label}\`.`;
+}
+
+/** A long table shows only what loses something. */
+function foldChanges(changes: readonly Change[]): Record<"shown" | "folded", readonly Change[]> {
+  if (changes.length <= maxUnfoldedRows) return { shown: changes, folded: [] };
+
+  const isShown = ({ destroys, replacesSystemDisk }: Change): boolean => Boolean(destroys ?? replacesSystemDisk);
+  return { shown: changes.filter(isShown), folded: changes.filter((change) => !isShown(change)) };
+}
+
+function formatFoldedTable(changes: readonly Change[]): string[] {
+  if (changes.length === 0) return [];
+
+  const counts = [...groupBy(changes, ({ op }) => op)].map(([op, { length }]) => `${length} to ${op}`).sort();
+  return [`<details><summary>Resources: ${counts.join(", ")}</summary>`, ...formatTable(changes), "</details>"];
 }
 
 /** Destructive changes come first. */

@@ -1,6 +1,8 @@
 // Compares the settings of a branch with the deployed ones. Many a change that matters is, for Pulumi, an ordinary update.
 
 import type { PlainSettings } from "../settings";
+import { groupBy } from "../lib/util/collections";
+import { listOrdinaryApps } from "./ordinary-apps";
 import { asRecords, asString, getPath } from "./resources";
 import { accessRules, dataRules, RiskRule, securityRules } from "./setting-risks";
 
@@ -28,7 +30,9 @@ export function listRisks(
   proposed: PlainSettings,
   isSecret: (key: string) => boolean,
 ): Risk[] {
-  const [before, after] = [withDerivedValues(deployed), withDerivedValues(proposed)];
+  const ordinary = new Set(isSecret("apps") ? [] : listOrdinaryApps(deployed, proposed));
+  const apps = proposed.apps?.filter((app) => !ordinary.has(app));
+  const [before, after] = [withDerivedValues(deployed), withDerivedValues({ ...proposed, apps })];
 
   const applyRule = (kind: Risk["kind"], [key, detect, consequence]: RiskRule): Risk[] =>
     listComparisons(key, before, after).flatMap(({ path, isNew, ...values }) => {
@@ -44,8 +48,19 @@ export function listRisks(
   return [
     ...dataRules.flatMap((rule) => applyRule("data", rule)),
     ...securityRules.flatMap((rule) => applyRule("security", rule)),
+    ...summarizeApps([...ordinary]),
     ...accessRules.flatMap((rule) => applyRule("access", rule)),
   ];
+}
+
+/** A line for each namespace, so that these do not bury a grant that needs attention. */
+function summarizeApps(apps: NonNullable<PlainSettings["apps"]>): Risk[] {
+  return [...groupBy(apps, ({ namespace }) => namespace)].map(([namespace, entries]) => ({
+    kind: "security",
+    setting: "consul:apps",
+    change: `adds, ${namespace === undefined ? "outside Kubernetes" : `in the namespace ${namespace}`}: ${entries.map(({ name }) => name).join(", ")}`,
+    consequence: "Each gets a token for only the services and keys with its own name, and the shared configuration",
+  }));
 }
 
 /** Fills in the defaults that depend on other settings. */

@@ -7,7 +7,7 @@ import { groupBy } from "../lib/util/collections";
 
 /** Entries of `apps` and `logins` that grant more, or do less, than they seem to. */
 export function collectAppWarnings(settings: Settings): string[] {
-  const overlapsByPrefix = groupBy(findOverlaps(settings), ({ setting, prefix }) => `${setting} ${prefix}`);
+  const overlapsByPrefix = groupBy(findOverlaps(settings), ({ entry, field, prefix }) => `${entry}.${field} ${prefix}`);
   const undrained = (settings.apps ?? []).filter(
     (app) => app.drainSeconds !== defaultDrainSeconds && !isFollowed(settings, app),
   );

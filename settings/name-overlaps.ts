@@ -7,8 +7,10 @@ import { groupBy } from "../lib/util/collections";
 import type { Settings } from "./schema";
 
 export interface Overlap {
-  /** The setting that has the prefix, such as `consul:apps[shop].services`. */
-  readonly setting: string;
+  /** The entry that has the prefix, such as `consul:apps[shop]`. */
+  readonly entry: string;
+  /** Such as `services` or `kv.read`. */
+  readonly field: string;
   readonly prefix: string;
   /** The other entry, such as `consul:apps[pay]`. */
   readonly owner: string;
@@ -40,7 +42,8 @@ export function findOverlaps(settings: Pick<Settings, "apps" | "logins">): Overl
       return [...findServicePrefixes(service), ...keyPrefixes]
         .filter(({ entry }) => entry.key !== owner.key)
         .map(({ entry, field, prefix }) => ({
-          setting: `${entry.key}.${field}`,
+          entry: entry.key,
+          field,
           prefix,
           owner: owner.key,
           name: field === "services" ? service : context,

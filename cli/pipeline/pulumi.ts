@@ -5,6 +5,7 @@ import { parseChanges } from "../../policy/parse-changes";
 import { extractContentsDiff } from "../../policy/contents";
 import { listErrors, listPolicyViolations, listWarnings } from "../../policy/diagnostics";
 import { Effect, listEffects } from "../../policy/effects";
+import { listNamespaceFailures } from "../../policy/namespaces";
 import { rules } from "../../policy/rules";
 import { showProgress } from "../framework/output";
 import { findPolicyPack } from "../project/packages";
@@ -58,7 +59,17 @@ export async function runLivePreview(job: Job, stack: string, options: readonly 
   if (status === 0) {
     const changes = parseChanges(digest);
     const effects = listEffects(digest, changes);
-    return { succeeded: true, changes, effects, contentsDiff, violatedPolicies: [], warnings, errors: [] };
+    const errors = listNamespaceFailures(digest, warnings);
+    const others = warnings.filter((warning) => !errors.includes(warning));
+    return {
+      succeeded: errors.length === 0,
+      changes,
+      effects,
+      contentsDiff,
+      violatedPolicies: [],
+      warnings: others,
+      errors,
+    };
   }
 
   const undeployedStack = findUndeployedStack((digest.diagnostics ?? []).map(({ message }) => message).join("\n"));

@@ -21,7 +21,14 @@ interface NamespaceUse {
   readonly objects?: unknown;
 }
 
-/** Rejects an update that would write to a namespace that does not exist. Other updates, and previews, only warn. */
+/** Such a program waits for its token, and would then fail to create a namespace that exists. */
+const ownerAdvice =
+  ". If an application's Pulumi program declares it, replace that Namespace resource with a NamespacePatch";
+
+/**
+ * Rejects an update that would write to a namespace that does not exist. Other updates, and previews, only warn.
+ * policy/namespaces.ts makes that warning fail the check of a pull request.
+ */
 export function createNamespacePreflight(cluster: ClusterAccess): Preflight | undefined {
   const { settings } = cluster;
   const uses = listNamespaceUses(settings);
@@ -53,10 +60,11 @@ async function checkNamespaces(cluster: ClusterAccess, state: ClusterState, chan
   const errors: string[] = [];
   for (const [name, status] of unusable) {
     const problem = formatProblem(name, status, settings);
+    const advice = isForApplications(name, settings) ? ownerAdvice : "";
 
     if (!written.includes(name)) log.warn(`${problem} and run \`pulumi up --refresh\`, or remove it from the settings`);
-    else if (isUpdating()) errors.push(problem);
-    else log.warn(`${problem}. Unless this program creates it, \`pulumi up\` fails until then`);
+    else if (isUpdating()) errors.push(problem + advice);
+    else log.warn(`${problem}${advice}. Unless this program creates it, \`pulumi up\` fails until then`);
   }
   if (errors.length === 0) return;
 
@@ -83,6 +91,10 @@ function updatesOnlyServers(settings: Settings): boolean {
 
 function holdsServers(namespace: string, { servers, cluster }: Settings): boolean {
   return servers?.platform === "kubernetes" && namespace === cluster?.namespace;
+}
+
+function isForApplications(name: string, settings: Settings): boolean {
+  return listUsesOf(name, settings).some(({ setting }) => setting === "apps" || setting === "logins");
 }
 
 function listUsesOf(name: string, settings: Settings): NamespaceUse[] {

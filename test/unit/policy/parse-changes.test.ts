@@ -54,7 +54,7 @@ describe("parseChanges", () => {
     ["key", createUrn("random:index/randomPassword:RandomPassword", "consul-trust-gossip-key-1")],
     ["key", createUrn("tls:index/selfSignedCert:SelfSignedCert", "consul-trust-ca-1")],
     ["server", createUrn("kubernetes:apps/v1:StatefulSet", "consul-server")],
-    ["server", createUrn("kubernetes:core/v1:Namespace", "consul-namespace")],
+    ["namespace", createUrn("kubernetes:core/v1:Namespace", "consul-namespace")],
     ["disk", createUrn("kubernetes:core/v1:PersistentVolumeClaim", "data")],
     ["backup", createUrn("alicloud:oss/bucket:Bucket", "backups")],
   ] as const) {

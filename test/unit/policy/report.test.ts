@@ -1,5 +1,6 @@
 import { deepEqual, doesNotMatch, match, ok } from "assert/strict";
 import type { Change } from "../../../policy/change";
+import { parseChanges } from "../../../policy/parse-changes";
 import { formatFailureReport, formatReport, Review } from "../../../policy/report";
 
 const update: Change = { urn: "", type: "a:b/c:D", name: "a", op: "update", changedProperties: [] };
@@ -47,12 +48,33 @@ describe("the report of a preview", () => {
     });
   }
 
-  it("is cut to GitHub's limit between two lines, and keeps the destructive changes", () => {
+  it("is cut to GitHub's limit between two lines, and keeps the destructive changes and the contents diff", () => {
     const many = Array.from({ length: 2000 }, () => ({ ...update, name: `@evil ${"a".repeat(50)}` }));
-    const comment = format({ changes: [...many, { ...diskDeletion, name: "z" }] });
+    const comment = format({ changes: [...many, { ...diskDeletion, name: "z" }], contentsDiff: "+ key" });
 
     ok(comment.length < 65_536);
-    match(comment, /destroys a disk[^]*\|\n\n\.\.\. truncated/);
+    match(comment, /destroys a disk[^]*\+ key[^]*\|\n\n\.\.\. truncated/);
+  });
+
+  it("folds a long table, except for the destructive changes", () => {
+    const created = Array.from({ length: 100 }, (): Change => ({ ...update, op: "create" }));
+    const [visible = "", folded = ""] = format({ changes: [...created, update, diskDeletion] }).split("<details>");
+
+    deepEqual(visible.match(/^\| \**(create|update|delete)/gm), ["| **delete"]);
+    match(folded, /^<summary>Resources: 1 to update, 100 to create<\/summary>/);
+    doesNotMatch(format({ changes: [update, diskDeletion] }), /<details>/);
+  });
+
+  it("names the versions of an upgrade", () => {
+    match(format({ upgrade: { from: "1.22.5", to: "2.0.1" } }), /\*\*Consul:\*\* .* from 1\.22\.5 to 2\.0\.1/);
+  });
+
+  it("does not call a namespace a server", () => {
+    const steps = [{ op: "replace", urn: "urn:pulumi:prod-agents::consul::kubernetes:core/v1:Namespace::consul" }];
+    const comment = format({ changes: parseChanges({ steps }) });
+
+    match(comment, /would replace or delete a namespace\.\*\* .*`allow-replacement`[^]*destroys a namespace/);
+    doesNotMatch(comment, /server/);
   });
 
   it("puts new warnings first, and folds standing ones away, even if they count down", () => {

@@ -90,6 +90,7 @@ const samplesByType: Readonly<Partial<Record<string, readonly unknown[]>>> = {
 
 function listSamples(key: string): unknown[] {
   const schemas = settings.filter((setting) => setting.key === key).map(({ schema }) => schema);
+  if (key === "apps") return [undefined, []];
   if (schemas.length === 0) return [undefined, { name: "a" }];
   if (key === "version") return ["1.0.1", "1.0.2"];
 
@@ -97,11 +98,19 @@ function listSamples(key: string): unknown[] {
   return [undefined, ...values];
 }
 
+/** A new application is compared with the others, which needs its lists. Its key keeps it out of the summary. */
+function completeApp(list: string, entry: unknown): object {
+  if (list !== "apps[]") return {};
+
+  const { services = [], kv } = entry as { services?: unknown; kv?: { read?: unknown; write?: unknown } };
+  return { services, kv: { read: kv?.read ?? ["other/"], write: kv?.write ?? ["other/"] } };
+}
+
 /** Returns settings that have only this value. Each list on its path has one entry, named a. */
 function buildSettings(key: string, value: unknown): PlainSettings {
   return key.split(".").reduceRight<unknown>((child, name) => {
     if (!name.endsWith("[]")) return { [name]: child };
-    return { [name.slice(0, -2)]: child === undefined ? [] : [{ ...child, name: "a" }] };
+    return { [name.slice(0, -2)]: child === undefined ? [] : [{ ...child, name: "a", ...completeApp(name, child) }] };
   }, value) as PlainSettings;
 }
 
@@ -257,6 +266,48 @@ describe("the risks of a change of settings", () => {
       deepEqual(describeRisks(stack, base, change), expected);
     });
   }
+
+  describe("that adds applications", () => {
+    const spring = (name: string, fields = {}) => ({ name, namespace: "shop", preset: "spring", ...fields });
+    const deployed = [spring("pay", { services: ["pay-*"] }), spring("ledger", { kv: { read: ["secrets/db/"] } })];
+    const describeAdded = (...apps: object[]) =>
+      describeRisks("prod", { apps: deployed }, { apps: [...deployed, ...apps] });
+
+    it("summarize thirty that get only their own names, apart from a grant on another team's keys", () => {
+      const names = Array.from({ length: 30 }, (_, i) => `service-${i}`);
+      const reader = { name: "audit", kv: { read: ["config/pay-ledger/"] } };
+
+      deepEqual(describeAdded(...names.map((name) => spring(name)), reader), [
+        'security: apps[audit].kv.read adds "config/pay-ledger/"',
+        `security: apps adds, in the namespace shop: ${names.join(", ")}`,
+      ]);
+    });
+
+    it("summarize a team, and an application with keys of its own", () => {
+      const kv = { read: ["config/application/", "config/go/"], write: ["state/go/"] };
+      const team = spring("web", { services: ["web-*"], kv: { write: ["state/web-*"] } });
+
+      deepEqual(describeAdded(team, { name: "go", services: ["go"], kv }), [
+        "security: apps adds, in the namespace shop: web",
+        "security: apps adds, outside Kubernetes: go",
+      ]);
+    });
+
+    const suspects = {
+      "a name under another team's prefix": spring("pay-ledger"),
+      "a prefix over another entry's name": spring("led", { services: ["led*"] }),
+      "another service": spring("a", { services: ["b"] }),
+      "a policy": spring("a", { policy: 'acl = "write"' }),
+      "a prefix without a separator": spring("a", { kv: { read: ["config/a"] } }),
+      "write access to the shared configuration": spring("application", { kv: { write: ["config/application/"] } }),
+      "the name of another entry's keys": spring("db", { kv: { read: ["secrets/db/"] } }),
+    };
+    for (const [description, entry] of Object.entries(suspects)) {
+      it(`list one with ${description} in full`, () => {
+        ok(describeAdded(entry).includes(`security: apps[${entry.name}].preset is added`));
+      });
+    }
+  });
 
   it("quote nothing from a setting that has a secret in it", () => {
     const change = { apps: [{ ...app, name: "hidden", kv: { write: ["hidden/"] } }] };

@@ -1,0 +1,58 @@
+// Finds the new entries of consul:apps that a reviewer need not read one by one.
+
+import { listAppServices } from "../lib/consul/acl/applications";
+import { groupBy } from "../lib/util/collections";
+import type { PlainSettings } from "../settings";
+import { findOverlaps, listEntries } from "../settings/name-overlaps";
+
+type App = NonNullable<PlainSettings["apps"]>[number];
+
+/** The context that every Spring service reads. */
+const sharedName = "application";
+
+/** Those that get only services and keys with their own name, which no other entry has or had. */
+export function listOrdinaryApps(deployed: PlainSettings, proposed: PlainSettings): App[] {
+  const existing = new Set(deployed.apps?.map(({ name }) => name));
+  const added = (proposed.apps ?? []).filter((app) => !existing.has(app.name) && hasOnlyOwnNames(app));
+  if (added.length === 0) return [];
+
+  const shared = new Set([
+    ...listSharingEntries(proposed),
+    ...listSharingEntries({ ...deployed, apps: [...(deployed.apps ?? []), ...added] }),
+  ]);
+  return added.filter(({ name }) => !shared.has(`consul:apps[${name}]`));
+}
+
+function hasOnlyOwnNames(app: App): boolean {
+  const { name, kv, policy } = app;
+  const isOwnService = (service: string): boolean => service === name || service === `${name}-*`;
+  // Such as config/orders/, or config/shop- for the services shop-*.
+  const separators = listAppServices(app).includes(`${name}-*`) ? "/,-" : "/,";
+  const isOwnKey = (prefix: string): boolean => new RegExp(`^[^/]+/${name}[${separators}]`).test(prefix);
+
+  return (
+    name !== sharedName &&
+    policy === undefined &&
+    listAppServices(app).every(isOwnService) &&
+    kv.write.every(isOwnKey) &&
+    kv.read.every((prefix) => isOwnKey(prefix) || isSharedKey(prefix))
+  );
+}
+
+function isSharedKey(prefix: string): boolean {
+  return [`config/${sharedName}/`, `config/${sharedName},`].some((shared) => prefix.startsWith(shared));
+}
+
+/** The keys of the entries that have a service or a folder of keys in common with another entry. */
+function listSharingEntries(settings: Pick<PlainSettings, "apps" | "logins">): string[] {
+  const byPrefix = findOverlaps(settings).flatMap(({ entry, owner }) => [entry, owner]);
+
+  const uses = listEntries(settings).flatMap(({ key, services, kv }) => {
+    const folders = [...kv.read, ...kv.write].filter((prefix) => !isSharedKey(prefix));
+    const names = [...services, ...folders.flatMap((prefix) => /^[^/]+\/([^/,]+)/.exec(prefix)?.[1] ?? [])];
+    return [...new Set(names)].map((name) => ({ key, name }));
+  });
+  const byName = [...groupBy(uses, ({ name }) => name).values()].filter(({ length }) => length > 1);
+
+  return [...byPrefix, ...byName.flat().map(({ key }) => key)];
+}
