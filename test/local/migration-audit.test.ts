@@ -25,6 +25,7 @@ import { useTempDir } from "../support/runner/temp-dir";
 
 const prefix = reservePrefix();
 const { management } = legacyTokens;
+const notInUrls = ["back\\slash", "full\u3000width", "http://db"];
 
 /** The scripts that inspect a cluster during a migration, against one server with `default_policy = allow`. */
 describe("auditing a cluster that allows by default", function () {
@@ -77,7 +78,7 @@ describe("auditing a cluster that allows by default", function () {
     api = legacy.api("server", management);
 
     await eventually("the server accepts writes", () => register("billing"));
-    for (const service of ["orders", "shop-cart", "shop-search", 'say "hi"', "back\\slash"]) await register(service);
+    for (const service of ["orders", "shop-cart", "shop-search", 'say "hi"', ...notInUrls]) await register(service);
   });
 
   it("lists the services that a token may write only because of the default policy", async () => {
@@ -87,7 +88,7 @@ describe("auditing a cluster that allows by default", function () {
 
     const { withoutToken, wildcardOnly, anonymousWrites } = await audit();
 
-    deepEqual([...withoutToken].sort(), ["back\\slash", "billing", 'say "hi"', "shop-search"]);
+    deepEqual([...withoutToken].sort(), [...notInUrls, "billing", 'say "hi"', "shop-search"].sort());
     deepEqual([wildcardOnly, anonymousWrites], [[], true]);
   });
 

@@ -183,6 +183,13 @@ if [ "$anonymous_writes" = true ]; then sed -n 'h; s/\\"//g; /\\/{g; s/^/without
 
 while read -r name; do format_request "catalog/service/$name" "$management_token"; done <paths | send_requests || :
 
+# Nor can those of a name that Consul rejects or redirects in a URL, such as one with a full-width space.
+sed -n 's/.* \([0-9][0-9][0-9]\)$/\1/p' responses >statuses
+if [ "$anonymous_writes" = true ]; then
+  sed 'h; s/\\"//g; /\\/d; g' services |
+    awk '(getline status <"statuses") > 0 && status ~ /^(30.|400)$/ { print "without-token", $0 }'
+fi
+
 response_rows ServiceName Node ServiceID NodeMeta.external-node NodeMeta.external-source ServiceMeta.external-source \
   >instances || give_up 'unexpected response from the server'
 
@@ -197,4 +204,6 @@ awk -F '\t' -v anonymous_writes="$anonymous_writes" '
   !($1 in wildcard) && tolower($2) in has_agent && count++ < 25 { print "abandoned", $2, $3 }
 ' wildcard members instances
 
-if [ ! -s responses ] || grep -qv ' 200$' responses; then give_up 'cannot list the instances of every service'; fi
+if [ ! -s statuses ] || grep -Eqv '^(200|30.|400)$' statuses; then
+  give_up 'cannot list the instances of every service'
+fi
