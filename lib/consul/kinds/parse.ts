@@ -5,7 +5,7 @@ import { visit } from "yaml";
 import { Literal } from "./fields";
 import { isObject, Json } from "./model";
 import { isNestedTooDeeply, maxNesting, nestingError } from "../../util/nesting";
-import { parseYamlDocuments } from "../../util/yaml";
+import { maxAliasCount, parseYamlDocuments } from "../../util/yaml";
 
 /** Parses a file of config entries, queries or services. Numbers such as 1.10 are returned as a `Literal`. */
 export function parseObjects(text: string, extension: string): Json[] {
@@ -52,7 +52,7 @@ function parseYaml(text: string): unknown[] {
         node.value = new Literal(source, value);
       },
     });
-    return document.toJS() as unknown;
+    return document.toJS({ maxAliasCount }) as unknown;
   });
   return values.filter((value) => value !== null);
 }

@@ -204,6 +204,17 @@ describe("the contents folder", () => {
     deepEqual((readValues()["mesh/mesh"] as Json).Meta, { a: "007", b: "0x1F", c: "True", "1.10": "2.50", e: "2.50" });
   });
 
+  it("reads a file in which 150 entries share an anchor", () => {
+    const meta = (i: number) => (i === 0 ? "&meta { team: a }" : "*meta");
+    const entries = Array.from(
+      { length: 150 },
+      (_, i) => `- { Kind: service-defaults, Name: s${i}, Meta: ${meta(i)} }`,
+    );
+    addFiles({ "entries/a.yml": entries.join("\n") });
+
+    deepEqual((readValues()["service-defaults/s149"] as Json).Meta, { team: "a" });
+  });
+
   it("expands YAML's merge keys", () => {
     addFiles({ "entries/all.yaml": "- &a { Kind: service-defaults, Name: a, Protocol: http }\n- { <<: *a, Name: b }" });
     deepEqual(readValues()["service-defaults/b"], { Kind: "service-defaults", Name: "b", Protocol: "http" });
