@@ -85,7 +85,7 @@ export async function* readRecords(
   let sums = "";
   try {
     for await (const entry of archive) {
-      const { name, size = 0 } = entry.header;
+      const { name, size } = entry.header;
       entryBytes += size;
       const content = entry as AsyncIterable<Buffer>;
       if (name === "state.bin") {

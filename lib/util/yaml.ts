@@ -17,7 +17,7 @@ export const maxAliasCount = 10_000;
  * @throws if the text is nested too deeply
  */
 export function parseYamlDocuments(text: string, options: Options = {}): Document.Parsed[] {
-  const { lineCounter = new LineCounter(), identifyKey = ({ value }) => value } = options;
+  const { lineCounter = new LineCounter(), identifyKey = ({ value }: Scalar): unknown => value } = options;
   const documents = [...new Composer({ ...options, uniqueKeys: false }).compose(parseTokens(text, lineCounter))];
 
   for (const document of documents) {

@@ -128,8 +128,10 @@ export class PodRollout {
       lock: update.lock,
       check: async (args) => checkTargetChange(update, await readStored(args)),
       apply: async (args) => {
-        const specs = pulumi.output<unknown>([args.oldInputs?.spec, args.oldOutputs?.spec, args.newInputs?.spec]);
-        const [before, applied, after] = (await resolveOutput(specs)) as (V1StatefulSetSpec | undefined)[];
+        const specs = await resolveOutput(
+          pulumi.output<unknown>([args.oldInputs?.spec, args.oldOutputs?.spec, args.newInputs?.spec]),
+        );
+        const [before, applied, after] = specs as (Partial<V1StatefulSetSpec> | undefined)[];
 
         const ref = await this.connect(args.oldOutputs);
         if (ref) await checkTemplateOverwrite(ref, applied?.template, after?.template);
