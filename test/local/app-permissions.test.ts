@@ -150,7 +150,7 @@ describe("the permissions of an entry, on a real server", function () {
     it(`exclude ${policy}, which Consul rejects or ignores`, async () => {
       await filterAllowed([policy], ["read key config/a"]).then(
         (allowed) => equal(allowed.length, 0),
-        (failure: Error) => match(failure.message, /Failed to parse ACL rules|Invalid key_prefix policy/),
+        (failure: unknown) => match(String(failure), /Failed to parse ACL rules|Invalid key_prefix policy/),
       );
 
       throws(() => buildRules({ policy }), error);

@@ -44,7 +44,7 @@ describe("unchanged Spring services with the token of a team's entry", function 
     const own = { SPRING_APPLICATION_NAME: name, SERVER_ADDRESS: pod, SPRING_CLOUD_CONSUL_DISCOVERY_IPADDRESS: pod };
     pods.push(new Pod(command, { ...env, ...own }));
 
-    const hasStarted = () => Promise.resolve(ok(pods.at(-1)?.logs.includes("Started Application")));
+    const hasStarted = () => Promise.resolve(void ok(pods.at(-1)?.logs.includes("Started Application")));
     await cluster.waitFor(`${name} has not started`, hasStarted, 300);
     return (await httpGet(pod, "/")).body;
   }
