@@ -99,6 +99,7 @@ const table = {
   "system/node-cache-rules": { tier: "release", needs: ["nodes"] },
   "system/manifests": { tier: "release", needs: ["kubernetes"] },
   "system/agent-rollout": { tier: "release", needs: ["kubernetes"] },
+  "system/cache-rollout": { tier: "release", needs: ["kubernetes"] },
   "system/controller": { tier: "release", needs: ["kubernetes", "node-24"] },
   "system/clients": {
     tier: "full",

@@ -75,6 +75,7 @@ export function planRollout(state: RolloutState, options: PlanOptions): Plan {
   const hasErrors = restarting.some(({ pod }) => pod?.phase === "error");
   const mayRestart = !isSurging(state) && !hasErrors && state.missingPods === 0 && isControllerBlocked(state);
   const restart = mayRestart ? selectAgents(outdated, restarting, window, options.placement) : [];
+  if (isSurging(state)) restart.push(...findFinishedSurges(updated));
   if (isSurging(state) && outdated.length > 0) restart.push(...findStuckSurges(skipped));
 
   const done = outdated.length + restarting.length + state.missingPods === 0;
@@ -86,11 +87,23 @@ export function isSurging({ maxUnavailable }: RolloutState): boolean {
   return maxUnavailable === 0;
 }
 
+/**
+ * The DaemonSet controller deletes these previous pods too, unless it misses the moment at which the new one becomes
+ * available. It then does nothing until a pod changes.
+ */
+function findFinishedSurges(updated: readonly Agent[]): Agent[] {
+  return updated.filter(({ previousPod }) => previousPod !== undefined).map(selectPreviousPod);
+}
+
 /** A node counts against `maxSurge` until its previous pod is deleted, so a few broken nodes would block all others. */
 function findStuckSurges(skipped: readonly Agent[]): Agent[] {
   return skipped
     .filter(({ previousPod }) => previousPod !== undefined && previousPod.phase !== "ready")
-    .map((agent) => ({ ...agent, pod: agent.previousPod }));
+    .map(selectPreviousPod);
+}
+
+function selectPreviousPod(agent: Agent): Agent {
+  return { ...agent, pod: agent.previousPod };
 }
 
 /** How many agents may restart at once after the canary. */

@@ -25,7 +25,8 @@ const maxAgentsToQuery = 3;
 /**
  * Waits until every working node runs the DaemonSet's current revision, and restarts agents that Kubernetes would not
  * restart soon enough. It keeps no state outside the cluster, so it can be interrupted and repeated. For the cache,
- * which Kubernetes updates with `maxSurge`, it deletes only the old pods of broken nodes.
+ * which Kubernetes updates with `maxSurge`, it deletes only the old pods of broken nodes and of nodes whose new pod is
+ * available.
  * @throws with the node, the pod and the reason if new agents fail
  */
 export async function rollOutAgents(daemonSet: AgentDaemonSet, options: RolloutOptions): Promise<void> {
@@ -85,6 +86,8 @@ class AgentRollout {
     const plan = planRollout(state, { maxUnavailable, alreadyBroken: this.alreadyBroken, placement: this.placement });
 
     if (plan.done) {
+      // The last nodes of a surge still have their previous pods.
+      await this.restart(plan.restart);
       if (plan.skipped.length > 0) {
         this.options.onWarning(messages.formatSkippedWarning(plan.skipped, this.daemonSet.ref));
       }

@@ -5,7 +5,7 @@ import type { Deployment } from "../../../cli/deployment/deployment";
 import type { AddOnHealth } from "../../../cli/health/add-ons/add-ons";
 import { queryCache } from "../../../cli/health/add-ons/cache";
 import { AgentDaemonSet } from "../../../lib/update/agents/daemon-set";
-import { defaultTimeouts } from "../../../lib/update/agents/deadlines";
+import { defaultTimeouts, Timeouts } from "../../../lib/update/agents/deadlines";
 import { HealthCheck } from "../../../lib/update/agents/placement";
 import { RolloutOptions, rollOutAgents } from "../../../lib/update/agents/rollout";
 import { validateAgents } from "../../../lib/update/agents/validation";
@@ -186,21 +186,30 @@ export class SimulatedAgents {
 
 /** Applies the node-local cache with an image, waits for it as `pulumi up` does, and returns the warnings. */
 export async function rollOutCache(kube: Kube, image: string): Promise<string[]> {
+  const cache = await renderCache(image);
+  const daemonSet = cache.find(({ kind }) => kind === "DaemonSet") as { spec?: { minReadySeconds?: number } };
+  delete daemonSet.spec?.minReadySeconds;
+
+  await kube.apply(cache);
+  return waitForCache(kube, { canaryError: 3 });
+}
+
+export async function renderCache(image: string): Promise<Manifest[]> {
   const { resources } = await runFixture("prod-agents", (config) => {
     disableFeatures(config);
     editConfigBlock(config, "agents", (agents) => (agents.cache = { enabled: true, image }));
   });
   const objects = resources.filter(isKubernetesObject).map(({ inputs }) => inputs as unknown as Manifest);
-  const cache = objects.filter(({ metadata }) => metadata.name === cacheName);
-  const daemonSet = cache.find(({ kind }) => kind === "DaemonSet") as { spec?: { minReadySeconds?: number } };
-  delete daemonSet.spec?.minReadySeconds;
-  await kube.apply(cache);
+  return objects.filter(({ metadata }) => metadata.name === cacheName);
+}
 
+/** Waits as `pulumi up` does, and returns the warnings. */
+export async function waitForCache(kube: Kube, timeouts: Partial<Timeouts> = {}): Promise<string[]> {
   const api = await connectToApi({ kubeconfig: kube.kubeconfigFile });
   const ref = { namespace, name: cacheName, labels: { ...labels, "app.kubernetes.io/component": "cache" } };
   const warnings: string[] = [];
   await rollOutAgents(new AgentDaemonSet(api, ref), {
-    timeouts: { ...defaultTimeouts, canaryError: 3 },
+    timeouts: { ...defaultTimeouts, ...timeouts },
     onProgress: () => undefined,
     onWarning: (message) => warnings.push(message),
   });

@@ -47,6 +47,19 @@ describe("planRollout", () => {
     deepEqual(plan({ ...createState(5, notReady), maxUnavailable: 0 }).restart, []);
   });
 
+  it("deletes the previous pod of a surging node once the new one is available, and no sooner", () => {
+    const state = createState(4, updated, { ...updated, readySeconds: 9 }, failing);
+    const previousPod = { ...state.agents[3]?.pod, name: "previous" } as AgentPod;
+    const agents = state.agents.map((agent, index) => (index < 3 ? { ...agent, previousPod } : agent));
+
+    const { restart } = plan({ ...state, agents, maxUnavailable: 0 });
+
+    deepEqual(
+      restart.map(({ node, pod }) => ({ node, pod: pod?.name })),
+      [{ node: "n0", pod: "previous" }],
+    );
+  });
+
   it("restarts a single canary if a NotReady node blocks the controller", () => {
     deepEqual(listNodes(plan(createState(100, notReady)).restart), ["n1"]);
     deepEqual(plan(createState(100, notReady, starting)).restart, []);
