@@ -152,6 +152,7 @@ const table = {
   "local/restore": { tier: "full" },
   "local/region-drill": { tier: "full" },
   "local/spring-app": { tier: "full", needs: ["spring-app", "spring-stock", "nodes"] },
+  "local/spring-team": { tier: "full", needs: ["spring-stock"] },
   "local/spring-discovery": {
     tier: "full",
     needs: ["spring-stock", "spring-stock-5.1", "spring-stock-4.3", "spring-stock-2.2"],
@@ -239,6 +240,7 @@ const table = {
   "engine/ecs-servers": { tier: "release" },
   "engine/operation-lock": { tier: "release" },
   "engine/kubernetes-guards": { tier: "release", needs: ["kubernetes"] },
+  "engine/teams": { tier: "release", needs: ["kubernetes"] },
   "engine/failures": { tier: "release", needs: ["kubernetes", "pulumi-sdk"] },
   "engine/upgrade": { tier: "release" },
   "engine/server-states": { tier: "release" },
