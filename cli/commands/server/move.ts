@@ -28,9 +28,23 @@ import { createSnapshotStep } from "./snapshot";
 
 const undeployedNote = "this also deploys any change of the program or of a contents folder that is not deployed yet";
 
+/**
+ * What is next. A move that is run again resumes at a later stage.
+ * - `new`: the settings have the old placement, and no move has started.
+ * - `leave`: the old instance is still a Raft peer, or a failed move gets another placement.
+ * - `create`: the server has left, and gate.skip lists it.
+ * - `announce`: the server has joined at its new address, which the other nodes may lack.
+ */
+type Stage = "new" | "leave" | "create" | "announce";
+
 interface Move {
   readonly server: string;
-  /** The servers at their new addresses. */
+  readonly stage: Stage;
+  /** The deployment as its settings are now. */
+  readonly configured: Deployment;
+  /** With the server at the address that it leaves. */
+  readonly unmoved: Deployment;
+  /** With the server at its new address. */
   readonly moved: Deployment;
   readonly targets: DeployTargets;
   /** The edits before the new server is created, and after it has joined. */
@@ -42,54 +56,102 @@ interface Move {
 
 /** @param selected the stack that the user named */
 export async function planMove(selected: Deployment, server: string, placement: Placement): Promise<Plan> {
-  const deployment = await openServersDeployment(selected);
-  const { skip } = deployment.settings.gate;
-  const raw = readRawSettings(deployment);
-  const placementEdits = listPlacementEdits(deployment, server, placement);
+  const configured = await openServersDeployment(selected);
+  const placementEdits = listPlacementEdits(configured, server, placement);
 
-  const membership = await readMembership(deployment);
+  const membership = await readMembership(configured);
   const peerAddress = membership.peers.find(({ Node }) => Node === server)?.Address.split(":")[0];
-  const hasOldPeer = peerAddress !== undefined && peerAddress !== placement.address;
-  const unmoved = hasOldPeer ? withAddress(deployment, server, peerAddress) : deployment;
-  const mustLeave = placementEdits.length > 0 || hasOldPeer;
-  const isSkipped = skip.includes(server);
-  const mustCreate = mustLeave || isSkipped;
+  const oldAddress = peerAddress === placement.address ? undefined : peerAddress;
+  const stage = findStage(configured, server, placementEdits, oldAddress);
 
-  const firstEdits = [...placementEdits, ...(mustLeave && !isSkipped ? [createSkipEdit(raw, [...skip, server])] : [])];
-  const otherSkipped = skip.filter((name) => name !== server);
-  const lastEdits = mustCreate ? [createSkipEdit(raw, otherSkipped)] : [];
-  const moved = createEditedDeployment(deployment, raw, firstEdits);
-  if (mustLeave) await assertDeletable(unmoved, [server]);
+  const { moved, firstEdits, lastEdits } = planEdits(configured, server, stage, placementEdits);
+  const unmoved = oldAddress === undefined ? configured : withAddress(configured, server, oldAddress);
+  if (mustLeave(stage)) await assertDeletable(unmoved, [server]);
 
-  const { targets, warnings } = await openReadableTargets(deployment, selected);
-  const isNew = placementEdits.length > 0 && !isSkipped;
-  const mustBeDeployed = isNew && deployment.component === undefined;
-  // An upgrade of this package changes resources too, and the repair of a failed server cannot wait for its rollout.
-  const skipsPreview = mustBeDeployed && !isAlive(membership, server) && (await hasDeployedSettings(targets));
-  if (mustBeDeployed && !skipsPreview) await assertDeployed(targets);
+  const { targets, warnings } = await openReadableTargets(configured, selected);
+  const startsUpdate = stage === "new" && configured.component === undefined;
+  const skipsPreview = startsUpdate && (await checkDeployed(targets, isAlive(membership, server))) === "settings";
 
-  const move: Move = { server, moved, targets, firstEdits, lastEdits, skipsPreview };
+  const move: Move = { server, stage, configured, unmoved, moved, targets, firstEdits, lastEdits, skipsPreview };
   const destination = placement.zone ?? placement.address;
-  const title = `${mustLeave ? "Move" : "Resume the move of"} ${server} in ${deployment.name} to ${destination}`;
-  const errorTitle = `cannot move ${server}`;
-  const steps = mustLeave
-    ? [
-        createSnapshotStep(deployment, errorTitle, [server]),
-        ...createRefundSteps(unmoved, errorTitle, [server]),
-        createLeaveStep(unmoved, errorTitle, server),
-      ]
-    : [];
+  const title = `${mustLeave(stage) ? "Move" : "Resume the move of"} ${server} in ${configured.name} to ${destination}`;
 
-  if (deployment.component !== undefined) {
-    if (mustLeave) steps.push(createUnprotectStep(move));
-    const conclusion = describeProgramEdits(deployment, await listInstructions(move));
+  // The settings of a ConsulCluster are in its program, so the user edits and deploys them.
+  if (configured.component !== undefined) {
+    const steps = mustLeave(stage) ? [...listLeaveSteps(move), createUnprotectStep(move)] : [];
+    const conclusion = describeProgramEdits(configured, await listInstructions(move));
     return addWarnings({ title, steps, conclusion }, warnings);
   }
 
-  if (mustCreate) steps.push(createRecreateStep(move));
-  steps.push(createAnnounceStep(move));
-  const conclusion = `Moved ${server} to ${destination}. Commit ${getFileName(deployment)}.`;
-  return addWarnings({ title, steps, conclusion }, warnings);
+  const conclusion = `Moved ${server} to ${destination}. Commit ${getFileName(configured)}.`;
+  return addWarnings({ title, steps: listSteps(move), conclusion }, warnings);
+}
+
+/** @param oldAddress the server's address in Raft, unless that is the new one */
+function findStage(
+  { settings }: Deployment,
+  server: string,
+  placementEdits: readonly Edit[],
+  oldAddress: string | undefined,
+): Stage {
+  const isUnderWay = settings.gate.skip.includes(server);
+
+  if (placementEdits.length > 0) return isUnderWay ? "leave" : "new";
+  if (oldAddress !== undefined) return "leave";
+  return isUnderWay ? "create" : "announce";
+}
+
+function mustLeave(stage: Stage): boolean {
+  return stage === "new" || stage === "leave";
+}
+
+function planEdits(
+  configured: Deployment,
+  server: string,
+  stage: Stage,
+  placementEdits: readonly Edit[],
+): Pick<Move, "moved" | "firstEdits" | "lastEdits"> {
+  const raw = readRawSettings(configured);
+  const { skip } = configured.settings.gate;
+  const others = skip.filter((name) => name !== server);
+
+  const addSkip = skip.includes(server) ? [] : [createSkipEdit(raw, [...others, server])];
+  const firstEdits = mustLeave(stage) ? [...placementEdits, ...addSkip] : [];
+  const lastEdits = stage === "announce" ? [] : [createSkipEdit(raw, others)];
+  return { moved: createEditedDeployment(configured, raw, firstEdits), firstEdits, lastEdits };
+}
+
+/**
+ * An upgrade of this package changes resources too, and the repair of a failed server cannot wait for its rollout.
+ * @returns what is known to be deployed
+ * @throws if a preview shows changes
+ */
+async function checkDeployed(targets: DeployTargets, isServerAlive: boolean): Promise<"settings" | "everything"> {
+  if (!isServerAlive && (await hasDeployedSettings(targets))) return "settings";
+
+  await assertDeployed(targets);
+  return "everything";
+}
+
+function listSteps(move: Move): Step[] {
+  switch (move.stage) {
+    case "new":
+    case "leave":
+      return [...listLeaveSteps(move), createRecreateStep(move), createAnnounceStep(move)];
+    case "create":
+      return [createRecreateStep(move), createAnnounceStep(move)];
+    case "announce":
+      return [createAnnounceStep(move)];
+  }
+}
+
+function listLeaveSteps({ server, configured, unmoved }: Move): Step[] {
+  const errorTitle = `cannot move ${server}`;
+  return [
+    createSnapshotStep(configured, errorTitle, [server]),
+    ...createRefundSteps(unmoved, errorTitle, [server]),
+    createLeaveStep(unmoved, errorTitle, server),
+  ];
 }
 
 /** If the zone returns during a move, the old instance rejoins although the settings have the new address. */
