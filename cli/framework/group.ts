@@ -5,13 +5,8 @@ import type { Subcommand } from "./command";
  * Combines actions, each with its own arguments, options and help, into a command such as `server`. Options may come
  * before the action word, so an option must have the same flags and parser in every action that has it.
  * @param create the group's name and help, without options
- * @param ignoredOptions flags such as "--yes" that the actions without them accept and ignore. They reject all others.
  */
-export function defineGroup(
-  create: () => Command,
-  actions: readonly Subcommand[],
-  ignoredOptions: readonly string[] = [],
-): Subcommand {
+export function defineGroup(create: () => Command, actions: readonly Subcommand[]): Subcommand {
   return {
     create: () => {
       const group = create().usage("<command> [options]").allowExcessArguments();
@@ -20,7 +15,7 @@ export function defineGroup(
 
       return group
         .hook("preAction", () => void selectAction(group, actions))
-        .hook("preSubcommand", (_, action) => passOptions(group, action, ignoredOptions));
+        .hook("preSubcommand", (_, action) => passOptions(group, action));
     },
 
     run: (group, write) => {
@@ -56,7 +51,7 @@ function addAction(group: Command, action: Command<unknown[]>): void {
   }
 }
 
-function passOptions(group: CommandUnknownOpts, action: CommandUnknownOpts, ignoredOptions: readonly string[]): void {
+function passOptions(group: CommandUnknownOpts, action: CommandUnknownOpts): void {
   for (const option of group.options) {
     const key = option.attributeName();
     const flag = `--${option.name()}`;
@@ -64,7 +59,7 @@ function passOptions(group: CommandUnknownOpts, action: CommandUnknownOpts, igno
 
     if (hasOption(action, option)) {
       action.setOptionValueWithSource(key, group.getOptionValue(key), "cli");
-    } else if (!ignoredOptions.includes(flag)) {
+    } else {
       const owners = group.commands.filter((command) => hasOption(command, option));
       group.error(`${flag} applies only to ${owners.map((owner) => owner.name()).join(", ")}`);
     }

@@ -54,7 +54,6 @@ export function createContentsCommand(overrides: Pick<DeploymentOptions, "cloud"
         .summary("manage KV and config entries as code")
         .description(`Manage KV and config entries as code. See ${formatDocsPath("operations/contents.md")}.`),
     [define("pull", createPull), define("diff", createDiff), define("push", createPush)],
-    ["--names", "--overwrite", "--prune"],
   );
 }
 

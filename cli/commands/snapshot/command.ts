@@ -1,4 +1,4 @@
-import { Command, Option, OptionValues } from "@commander-js/extra-typings";
+import { Command, OptionValues } from "@commander-js/extra-typings";
 import { formatDocsPath } from "../../../lib/util/hints";
 import type { DeploymentOptions } from "../../deployment/deployment";
 import { defineCommand, formatExamples, Subcommand } from "../../framework/command";
@@ -29,8 +29,7 @@ const createSave = () =>
 const createList = () =>
   withSourceOptions(withStackArgument(createAction("list", ["--stack prod"])))
     .summary("list the stored snapshots")
-    .description("List the snapshots on all servers and in the bucket. Needs no quorum.")
-    .addOption(ignoredDryRun());
+    .description("List the snapshots on all servers and in the bucket. Needs no quorum.");
 
 const createDownload = () =>
   createAction("download", ["latest --output latest.snap"])
@@ -62,8 +61,7 @@ const createVerify = () =>
     .description("Restore a snapshot, by default the latest, into a throwaway local Consul, and report what it holds.")
     .argument("[snapshot]", snapshotHelp)
     .option("--backups", "verify the latest snapshot of the bucket and of its replica, and fail if one is overdue")
-    .option("--replica-endpoint <url>", "with --backups: where this machine reaches the replica")
-    .addOption(ignoredDryRun());
+    .option("--replica-endpoint <url>", "with --backups: where this machine reaches the replica");
 
 const createAcceptLoss = () =>
   withPlanOptions(withStackArgument(createAction("accept-loss", ["--stack prod"])))
@@ -96,7 +94,6 @@ export function createSnapshotCommand(
       define("verify", createVerify),
       define("accept-loss", createAcceptLoss),
     ],
-    ["--yes"],
   );
 }
 
@@ -118,9 +115,4 @@ function withSourceOptions<Options extends OptionValues>(command: Command<[], Op
     )
     .option("--from-region <region>", "the region of that bucket (default: the stack's)")
     .option("--from-endpoint <url>", "where this machine reaches that bucket");
-}
-
-/** For the actions that change nothing. Those that create a file reject --dry-run. */
-function ignoredDryRun() {
-  return new Option("--dry-run").hideHelp();
 }

@@ -18,7 +18,6 @@ const group = defineGroup(
     defineCommand(() => createAction("save"), echo),
     defineCommand(() => withPlanOptions(createAction("load")).argument("<file>"), echo),
   ],
-  ["--yes"],
 );
 
 async function run(line: string) {
@@ -44,10 +43,6 @@ describe("a group of commands", () => {
   it("shows only an action's own options in its help", async () => {
     match((await run("load --help")).stdout, /^Usage: consul-alicloud data load [^]*--dry-run/);
     doesNotMatch((await run("save --help")).stdout, /--dry-run/);
-  });
-
-  it("ignores another action's option if the group allows it", async () => {
-    deepEqual(JSON.parse((await run("save -y")).stdout), { args: [], options: {} });
   });
 
   it("reports usage errors with exit code 2, and as JSON", async () => {

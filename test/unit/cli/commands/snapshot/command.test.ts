@@ -21,17 +21,18 @@ function itReports(cases: Readonly<Record<string, RegExp>>): void {
 describe("the command line of snapshot", function () {
   this.timeout("1m");
 
-  describe("accepts options before the action, and those that have no effect", () =>
+  describe("accepts options before the action", () =>
     itReports({
       "--json --from ./missing.snap verify": /"error":".\/missing.snap does not exist"/,
-      "verify ./missing.snap --dry-run --yes": /missing.snap does not exist/,
-      "list --from ./missing.snap --dry-run --yes": /list --from needs a bucket/,
-      "download --yes": /download needs --output FILE/,
     }));
 
   describe("rejects", () =>
     itReports({
       "save --dry-run": /--dry-run applies only to/,
+      "verify ./missing.snap --dry-run": /--dry-run applies only to restore, accept-loss/,
+      "list --yes": /--yes applies only to restore, accept-loss/,
+      "list --from ./missing.snap": /list --from needs a bucket/,
+      download: /download needs --output FILE/,
       "save --stale": /--stale applies only to save FILE/,
       "save --output a.snap": /--output applies only to download/,
       "save prod": /prod is a stack.* save --stack prod`\. For a file of that name, write \.\/prod$/m,
