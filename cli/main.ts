@@ -1,5 +1,4 @@
 import { Command } from "@commander-js/extra-typings";
-import { packaged } from "../lib/util/hints";
 import { version } from "../package.json";
 import { createAdoptCommand } from "./commands/adopt/command";
 import { createCompletionCommand } from "./commands/completion/command";
@@ -24,7 +23,6 @@ import { createStatusCommand } from "./commands/status/command";
 import { createUiCommand } from "./commands/ui/command";
 import { createVerifyCommand } from "./commands/verify/command";
 import { formatExamples, runCliAndExit, Subcommand } from "./framework/command";
-import { ignoreExistingState } from "./project/git-ignore";
 
 // Each command.ts holds only a definition and imports its implementation when it runs. Loading Pulumi takes most of a
 // second, which --help and usage errors should not wait for.
@@ -78,16 +76,5 @@ export function createProgram(): Command {
 }
 
 export function main(): void {
-  if (packaged) excludeLocalStateFromGit();
   runCliAndExit(createProgram(), subcommands);
-}
-
-/** A user's project may not ignore .local/, where earlier releases left private keys. */
-function excludeLocalStateFromGit(): void {
-  try {
-    ignoreExistingState(process.cwd());
-  } catch (error) {
-    // Commands that write nothing must still work in a read-only checkout.
-    process.stderr.write(`warning: cannot exclude the keys in .local/ from git: ${(error as Error).message}\n`);
-  }
 }

@@ -47,17 +47,3 @@ export function isNodeDirectory(directory: string): boolean {
 export function ignoreComposeFiles(directory: string): void {
   ignoreInGit(directory, [...stateFiles, "compose.yaml", "configs/", "secrets/"]);
 }
-
-/** Ignores the clusters and Compose projects in a project's .local/. Earlier releases wrote no .gitignore there. */
-export function ignoreExistingState(project: string): void {
-  const local = join(project, ".local");
-  if (!existsSync(local)) return;
-
-  for (const name of readdirSync(local)) {
-    const directory = join(local, name);
-    if (!existsSync(join(directory, "state.json"))) continue;
-
-    if (name === "compose") ignoreComposeFiles(directory);
-    else if (name === "check" || name.startsWith("cluster-")) ignoreClusterFiles(directory);
-  }
-}

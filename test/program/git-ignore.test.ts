@@ -6,7 +6,6 @@ import { dirname, join } from "path";
 import { composeCommand } from "../../cli/commands/compose/command";
 import { generateComposeProject } from "../../cli/commands/compose/generate";
 import { Cluster, loopbackConfig } from "../../cli/local-cluster/supervisor";
-import { programDir } from "../../cli/project/paths";
 import { reservePrefix } from "../support/local/addresses";
 import { runCommand } from "../support/cli/run-command";
 import { useTempDirPerTest } from "../support/runner/temp-dir";
@@ -56,29 +55,13 @@ describe("generated secrets in a user's git repository", () => {
     deepEqual(listUntrackedFiles(), [".gitignore", "app/keys", "app/state.json"]);
   });
 
-  it("are ignored in a --dir from an earlier release, including nodes that no longer exist", async () => {
+  it("are ignored in a --dir that has lost its .gitignore, including nodes that no longer exist", async () => {
     await writeCluster("cluster", 2);
     rmSync(join(project, "cluster/.gitignore"), { force: true });
 
     await writeCluster("cluster", 1);
 
     deepEqual(listUntrackedFiles(), ["cluster/.gitignore"]);
-  });
-
-  it("are ignored in a .local/ from an earlier release as soon as any command runs", async () => {
-    await writeCluster(".local/cluster-old");
-    await generateComposeProject(join(project, ".local/compose"), "172.28.5");
-    for (const name of ["cluster-old", "compose"]) rmSync(join(project, ".local", name, ".gitignore"), { force: true });
-    writeUserFile(".local/mine/state.json");
-
-    // Only the installed package does this. A clone ignores .local/ in its own .gitignore.
-    const script = `
-      require(${JSON.stringify(join(programDir, "lib/typescript-loader.js"))});
-      require(${JSON.stringify(join(programDir, "lib/util/hints"))}).packaged = true;
-      require(${JSON.stringify(join(programDir, "cli/main"))}).main();`;
-    execFileSync(process.execPath, ["--eval", script, "consul-alicloud", "adopt", "--help"], { cwd: project });
-
-    deepEqual(listUntrackedFiles(), [".local/mine/state.json"]);
   });
 
   it("are replaced by compose --reset without deleting the user's files", async () => {

@@ -1,17 +1,13 @@
 import { equal, match, ok } from "assert/strict";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "fs";
-import { join } from "path";
+import { mkdirSync, mkdtempSync, rmSync } from "fs";
 import { runInNewContext } from "vm";
-import { parseDocument } from "yaml";
 import { FixtureProviders, prodOutputs, runFixture } from "../../cli/offline/fixtures";
 import { MockProviders } from "../../cli/offline/run-program";
 import { unwrapSecrets } from "../../cli/offline/secret-values";
-import { programDir } from "../../cli/project/paths";
 import { stackConfig } from "../../cli/project/stack-file";
 import { createBaselineProgram } from "../../hack/bench/program";
 import { runProcess } from "../../hack/bench/program-process";
 import { itInFullRun } from "../support/runner/scope";
-import { createTempDir } from "../support/runner/temp-dir";
 
 describe("the program in its own process, as the Pulumi CLI starts it", function () {
   this.timeout(300_000);
@@ -29,22 +25,6 @@ describe("the program in its own process, as the Pulumi CLI starts it", function
         .sort()
         .join("\n"),
     );
-  });
-
-  it("still loads TypeScript with the nodeargs of earlier releases", async () => {
-    const project = parseDocument(readFileSync(join(programDir, "Pulumi.yaml"), "utf8"));
-    project.setIn(["runtime", "options", "nodeargs"], "--require ./local/typescript.js --require ./local/pulumi.js");
-
-    const directory = createTempDir();
-    writeFileSync(join(directory, "Pulumi.yaml"), project.toString());
-    for (const name of ["index.ts", "local", "node_modules"]) {
-      symlinkSync(join(programDir, name), join(directory, name));
-    }
-
-    const run = await runProcess("local", new FixtureProviders(prodOutputs), { directory });
-
-    equal(run.exitCode, 0, run.log + run.output);
-    ok(run.types.includes("tls:index/privateKey:PrivateKey"), run.types.join());
   });
 
   itInFullRun("registers the same resources with Pulumi's default loader, the benchmark's baseline", async () => {

@@ -1,4 +1,4 @@
-import { deepEqual, equal, match, ok, rejects } from "assert/strict";
+import { deepEqual, equal, match, ok, rejects, throws } from "assert/strict";
 import { execFile, spawnSync } from "child_process";
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, renameSync, writeFileSync } from "fs";
 import { createRequire } from "module";
@@ -98,18 +98,14 @@ console.log([ConsulCluster, appAccess, consulOutputs].map(({ name }) => name).jo
     equal(output.trim(), "ConsulCluster,appAccess,consulOutputs");
   });
 
-  it("resolves each path as it would without `exports`", () => {
-    const root = realpathSync(join(project, "node_modules/consul-alicloud"));
-    const files = readdirSync(root, { recursive: true, encoding: "utf8" });
-    const paths = files
-      .filter((file) => /\.(js|json|yaml|md)$/.test(file) && !file.startsWith("node_modules/"))
-      .flatMap((file) => (/^dist\/.*\.js$/.test(file) ? [file, file.replace(/\.js$/, "")] : [file]));
-    const directories = ["", "outputs", "package", "dist", "dist/policy", "dist/settings", "dist/stacks/component"];
-
+  it("exports the paths that the manual, the pipelines and users' Pulumi state refer to, and no internals", () => {
     const { resolve: resolveInProject } = createRequire(join(project, "index.js"));
-    for (const path of [...paths, ...directories]) {
-      equal(resolveInProject(join("consul-alicloud", path)), resolveInProject(join(root, path)));
+    const commands = ["dist/cli/pipeline-inputs", "dist/cli/ack-credentials"];
+
+    for (const path of ["package.json", "docs/setup-pipelines.sh", "dist/index", "dist/policy", ...commands]) {
+      ok(resolveInProject(`consul-alicloud/${path}`).includes(path));
     }
+    throws(() => resolveInProject("consul-alicloud/dist/settings"), { code: "ERR_PACKAGE_PATH_NOT_EXPORTED" });
   });
 
   it("builds the reader with `npm pack ./reader` in a fresh clone", async () => {

@@ -19,8 +19,9 @@ export interface InstalledPackage {
 const pnpmVersion = "12.31.0";
 
 /** Servers in Kubernetes, whose pods are simulated as in the offline preview. */
-const program = `const { useFakeTransports } = require("consul-alicloud/dist/stacks/component/transports");
-const { createFakePodTransport } = require("consul-alicloud/dist/cli/offline/fake-cloud");
+const program = `const dist = require("path").dirname(require.resolve("consul-alicloud/dist/index"));
+const { useFakeTransports } = require(dist + "/stacks/component/transports");
+const { createFakePodTransport } = require(dist + "/cli/offline/fake-cloud");
 const { ConsulCluster } = require("consul-alicloud");
 
 useFakeTransports(({ version }) => ({ pods: (count) => createFakePodTransport(count, version) }));
