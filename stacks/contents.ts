@@ -1,5 +1,5 @@
 import * as pulumi from "@pulumi/pulumi";
-import { existsSync } from "fs";
+import { existsSync, realpathSync } from "fs";
 import { ContentsFolder } from "../components/contents/folder";
 import { ContentsSync } from "../components/contents/sync";
 import type { AccessTokens } from "../components/kubernetes/apps/access-tokens";
@@ -25,13 +25,14 @@ import { Stack } from "./stack";
 
 /** Reads and validates the contents folders before any resource is created. Undefined if the stack has none. */
 export function loadContents(settings: Settings, scope: Scope): DesiredState | undefined {
-  const projectDir = findContentsRoot(settings, ".", pulumi.getRootDirectory() || ".");
+  const projectDir = pulumi.getRootDirectory() || ".";
   const sources = configuredFolders(settings, projectDir);
   if (sources.length === 0) return undefined;
 
   const stack = pulumi.getStack();
   const owner = ownerOf(pulumi.getProject(), stack, scope.name);
   try {
+    checkNoFolderBesideProgram(settings, ".", projectDir);
     const otherDirectories = findRelatedContentsFolders(projectDir, stack, settings);
     const desired = loadDesiredState({
       stack,
@@ -56,14 +57,23 @@ export function loadContents(settings: Settings, scope: Scope): DesiredState | u
   }
 }
 
-/** Pulumi runs a program in the directory of its `main`. Folders that exist there stay valid, as in earlier releases. */
-export function findContentsRoot(
+/** Pulumi runs a program in the directory of its `main`. If a folder there is the one meant, the other would empty KV. */
+export function checkNoFolderBesideProgram(
   settings: Pick<Settings, "contents" | "apps">,
   programDir: string,
   projectDir: string,
-): string {
-  const areBesideProgram = configuredFolders(settings, programDir).every(({ directory }) => existsSync(directory));
-  return areBesideProgram ? programDir : projectDir;
+): void {
+  const resolve = (directory: string): string => (existsSync(directory) ? realpathSync(directory) : directory);
+  const used = configuredFolders(settings, projectDir).map(({ directory }) => resolve(directory));
+
+  for (const [i, { id, directory }] of configuredFolders(settings, programDir).entries()) {
+    if (!existsSync(directory) || resolve(directory) === used[i]) continue;
+
+    throw new Error(
+      `${id} is relative to Pulumi.yaml, but ${directory} exists beside the program. Move it to ${used[i]}. ` +
+        "If both exist, compare them first, and remove the one beside the program",
+    );
+  }
 }
 
 export interface ContentsDependencies {
