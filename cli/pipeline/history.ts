@@ -63,15 +63,11 @@ export function parseUpdates(history: unknown): Update[] {
 }
 
 function identifyInitiator({ message, environment }: HistoryEntry): Update["startedBy"] {
-  const has = (name: string) => environment?.[name] !== undefined;
-
-  // Up to 0.3.0, the schedule set no message, but only it passed both flags.
   if (message === scheduledUpdateMessage) return "schedule";
-  if (has("pulumi.flag.config") && has("pulumi.flag.policy-pack")) return "schedule";
 
   // Not every CI system reports what started a job.
   const trigger = environment?.["ci.build.type"] ?? "push";
-  return has("ci.system") && trigger === "push" ? "merge" : "person";
+  return environment?.["ci.system"] !== undefined && trigger === "push" ? "merge" : "person";
 }
 
 export function findLastDeployment(updates: readonly Update[]): Update | undefined {

@@ -8,12 +8,6 @@ import { useCleanupsPerTest } from "../support/runner/cleanup";
 
 const fromPipeline = { environment: { "ci.system": "GitHub", "ci.build.type": "push" } };
 
-/** The deploy jobs that `init` wrote in 0.3.0, whose schedule passes no --no-patches. */
-const releasedPipelines = {
-  github: { ".github/workflows/consul.yml": "    with: { task: deploy, stack: prod, environment: prod }\n" },
-  gitlab: { ".gitlab/consul.yml": '"consul-deploy-Acme/consul/prod":\r\n  extends: .consul-deploy\r\n' },
-};
-
 const withConfig = (source: Source, config: Source["config"]): Source => ({
   ...source,
   config: { ...source.config, ...config },
@@ -28,7 +22,6 @@ const withPatch = (source: Source, patch: number): Source =>
 
 interface Team {
   readonly deploysOnMerge: boolean;
-  readonly files?: Record<string, string>;
   readonly firstDeployment?: DeployOptions;
   readonly patches?: boolean;
 }
@@ -54,15 +47,15 @@ describe("the schedule", function () {
   }
 
   describe("with a merged patch release", () => {
-    for (const [forge, files] of Object.entries(releasedPipelines)) {
-      it(`leaves it to the deploy job of a ${forge} pipeline from 0.3.0, and still renews`, async () => {
-        createDeployedStack(files);
+    for (const file of [".github/workflows/consul.yml", ".gitlab/consul.yml"]) {
+      it(`leaves it if ${file} passes neither flag, and still renews`, async () => {
+        createDeployedStack({ [file]: "" });
         stack.merge(withPatch(stack.merged, 2));
 
         const { status, updated, output } = await stack.runSchedule({ certificateDue: true });
         deepEqual({ status, updated }, { status: 1, updated: true });
         equal(stack.live.config["consul:version"], "2.1.1");
-        match(output, /2\.1\.2 is configured, but 2\.1\.1 is deployed: its deploy job failed, was rejected/);
+        match(output, /2\.1\.2 is configured, but 2\.1\.1 is deployed: .* needs --no-patches, or --patches/);
       });
     }
 
@@ -83,16 +76,6 @@ describe("the schedule", function () {
       const { status, updated } = await stack.runSchedule({ certificateDue: true });
       deepEqual({ status, updated, live: stack.live }, { status: 0, updated: true, live: patched });
       equal(patched.config["consul:downloadSha256"], "2".repeat(64));
-    });
-
-    it("keeps one that the schedule of 0.3.0 installed", async () => {
-      createDeployedStack();
-      const environment = { "pulumi.flag.config": "set", "pulumi.flag.policy-pack": "set", "ci.system": "Jenkins" };
-      stack.deploy(withPatch(stack.merged, 2), { environment });
-      stack.merge(withPatch(stack.merged, 3));
-
-      equal((await stack.runSchedule({ certificateDue: false })).status, 0);
-      equal(stack.live.config["consul:version"], "2.1.3");
     });
 
     it("does not install it again after a rollback", async () => {
@@ -235,7 +218,6 @@ describe("the schedule", function () {
 
   describe("in random weeks", () => {
     const teams: Record<string, Team> = {
-      "a pipeline from 0.3.0": { files: releasedPipelines.github, deploysOnMerge: true },
       "a pipeline with --no-patches": { patches: false, deploysOnMerge: true },
       "a pipeline of its own": { firstDeployment: fromPipeline, deploysOnMerge: true },
       "no deploy job": { deploysOnMerge: false },
@@ -291,7 +273,7 @@ describe("the schedule", function () {
     for (const [name, team] of Object.entries(teams)) {
       it(`changes nothing that no person deployed, for a team with ${name}`, async () => {
         const property = fc.asyncProperty(nights, async (week) => {
-          createDeployedStack(team.files, team.firstDeployment);
+          createDeployedStack({}, team.firstDeployment);
           let isRepeatable = true;
           let n = 1;
 

@@ -64,8 +64,7 @@ export const dueCommand = defineCommand(
     const report = await openDeployment(stack, options)
       .then((deployment) => reportDue(deployment, now, { directory: projectDir, patches: options.patches }))
       .catch(throwAsUsageError);
-    // Scripts compare the JSON's stack with the name that they passed, which may lack the organization.
-    const exitCode = printReport({ ...report, json: { ...report.json, stack } }, invocation);
+    const exitCode = printReport(report, invocation);
     if (!options.apply) return exitCode;
 
     const { applyDue } = await import("./apply");

@@ -25,16 +25,17 @@ interface DeployPipeline {
   /** Matches the deploy job of each stack, and captures the stack. */
   readonly job: RegExp;
   /** A clone has the files of both forges, whether or not it uses them. They count only if this variable is set. */
-  readonly variable?: string;
+  readonly variable: string;
 }
 
-/** The pipelines that call `due --apply` without --no-patches: a clone's, and those that `init` wrote in 0.3.0. */
+/** A clone's pipelines, which call `due --apply` without --no-patches. */
 const deployPipelines: readonly DeployPipeline[] = [
-  { file: ".github/workflows/consul.yml", job: /^[^#\n]*\btask: "?deploy"?,?\s+stack: ["']?([\w./-]+)/gm },
-  { file: ".gitlab/consul.yml", job: /^["']?consul-deploy-([\w./-]+)/gm },
   { file: ".github/workflows/deploy.yml", job: /^ +stack: ["']?([\w./-]+)/gm, variable: "GITHUB_ACTIONS" },
   { file: ".gitlab-ci.yml", job: /^ +extends: \.up\n(?: .*\n)*? +STACK: ["']?([\w./-]+)/gm, variable: "GITLAB_CI" },
 ];
+
+/** The files that `init` writes. They must say who installs patches. */
+const generatedPipelines = [".github/workflows/consul.yml", ".gitlab/consul.yml"];
 
 /** @returns what a person has to do about the merged patch release, or undefined if the schedule may install it */
 export async function findPatchBlocker(context: PatchContext): Promise<string | undefined> {
@@ -45,8 +46,14 @@ export async function findPatchBlocker(context: PatchContext): Promise<string | 
     return "an earlier update to it failed or was rolled back. Deploy it manually, or revert the merge";
   }
 
+  const root = findRepositoryRoot(directory);
+  const generated = generatedPipelines.find((file) => existsSync(join(root, file)));
+  if (generated !== undefined && patches === undefined) {
+    return `run its deploy job, if it has one. With ${generated}, \`due\` needs --no-patches, or --patches to install it`;
+  }
+
   const deploysOnMerge = () =>
-    updates.some(({ startedBy }) => startedBy === "merge") || hasDeployJob(name, directory, process.env);
+    updates.some(({ startedBy }) => startedBy === "merge") || hasDeployJob(name, root, process.env);
   if (!(patches ?? !deploysOnMerge())) {
     return "its deploy job failed, was rejected or has not run yet. Run that job, or revert the merge";
   }
@@ -54,14 +61,15 @@ export async function findPatchBlocker(context: PatchContext): Promise<string | 
   return serversStack === undefined ? undefined : findServersBlocker(serversStack, version);
 }
 
-export function hasDeployJob(name: string, directory: string, env: NodeJS.ProcessEnv): boolean {
+function findRepositoryRoot(directory: string): string {
   const { stdout } = spawnSync("git", ["rev-parse", "--show-cdup"], { cwd: directory, encoding: "utf8" });
-  const root = join(directory, (stdout as string | null)?.trim() ?? "");
+  return join(directory, (stdout as string | null)?.trim() ?? "");
+}
 
+export function hasDeployJob(name: string, root: string, env: NodeJS.ProcessEnv): boolean {
   return deployPipelines.some(({ file, job, variable }) => {
     const path = join(root, file);
-    const isInUse = variable === undefined || Boolean(env[variable]);
-    if (!isInUse || !existsSync(path)) return false;
+    if (!env[variable] || !existsSync(path)) return false;
 
     const jobs = readFileSync(path, "utf8").replaceAll("\r\n", "\n").matchAll(job);
     return [...jobs].some(([, stack]) => stack?.split("/").at(-1) === name);

@@ -13,7 +13,7 @@ import { cannotForward, explainUnreachableLeader, getQuorumState, QuorumState } 
 
 export interface ServerStatus {
   readonly name: string;
-  /** ID of the instance, pod or process. */
+  /** ID of the instance, pod or process. Empty if it is missing. */
   readonly id: string;
   readonly state: string;
   /** Whether Consul has responded on that host. */
@@ -170,8 +170,7 @@ function buildServerStatus(
   const { certificateExpires, disk, systemDisk } = facts ?? {};
   return {
     name,
-    // The released JSON has the reason in this field.
-    id: host.missingReason ?? host.id,
+    id: host.id,
     state: host.status,
     responds: isResponding({ view }),
     role: getRaftRole(name, sample),
