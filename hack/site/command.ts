@@ -9,8 +9,8 @@ import { waitForInterrupt } from "../../cli/framework/signals";
 import { programDir } from "../../cli/project/paths";
 import { isUserPath } from "../user-folders";
 import { isLiveLink, removeDeadLinks } from "./dead-links";
-import { languages, picturesDir, resolveLink, toPagePath } from "./links";
-import { findMovedPage, formatRedirect, movedPages } from "./moved-pages";
+import { languages, picturesDir, toPagePath } from "./links";
+
 import { isSearchable } from "./search";
 import { serve } from "./serve";
 import { findEnglishSource, japaneseReadme } from "./translated-pages";
@@ -36,8 +36,7 @@ export function listSiteDocuments(): string[] {
   const readmes = Object.values(languages).map(({ readme }) => readme);
   const docs = readdirSync(join(programDir, "docs"), { recursive: true, encoding: "utf8" })
     .map((name) => `docs/${name}`)
-    .filter((name) => name.endsWith(".md") && !isUserPath(name) && !isOrphaned(name))
-    .filter((name) => findMovedPage(name) === undefined);
+    .filter((name) => name.endsWith(".md") && !isUserPath(name) && !isOrphaned(name));
 
   return [...readmes, japaneseReadme, ...docs].sort();
 }
@@ -67,7 +66,7 @@ export function preparePage(file: string, text: string): string {
   const folder = posix.dirname(file);
   const isOnSite = (link: string): boolean => {
     const target = posix.join(folder, link.replace(/#.*/, ""));
-    return isLiveLink(join(programDir, file), link) && !isOrphaned(target) && findMovedPage(target) === undefined;
+    return isLiveLink(join(programDir, file), link) && !isOrphaned(target);
   };
   const page = removeDeadLinks(text, isOnSite);
   if (isCurrent(text, read(englishFile))) return page;
@@ -97,17 +96,6 @@ function copyPages(): void {
   }
 
   cpSync(join(programDir, picturesDir), join(pagesDir, "public/pictures"), { recursive: true });
-}
-
-/** @param base the site's path on its host */
-function writeRedirects(base: string): void {
-  for (const [oldName, file] of Object.entries(movedPages)) {
-    const path = resolveLink("README.md", `docs/${file}`, undefined)?.slice(1) ?? "";
-
-    for (const { folder } of Object.values(languages)) {
-      writePage(join(pagesDir, "public", `${folder}${oldName}.html`), formatRedirect(base + folder + path));
-    }
-  }
 }
 
 /** @returns the exit code of VitePress, or 130 if interrupted */
@@ -148,7 +136,6 @@ export const command = defineCommand(
   async ({ options: { base, sources = "", show, port }, write }) => {
     setUp(siteDir);
     copyPages();
-    writeRedirects(base);
 
     const interrupted = waitForInterrupt();
     const exitCode = await runVitePress({ SITE_BASE: base, SITE_SOURCES: sources }, interrupted);

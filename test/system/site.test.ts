@@ -167,12 +167,6 @@ describe("the documentation site in a real browser", function () {
     });
   }
 
-  it("redirects the URL of an earlier release, with its anchor", async () => {
-    const { page } = await openPage("zh/restore.html#restore");
-    await page.waitForURL(`${url}zh/operations/snapshots.html#restore`);
-    await page.close();
-  });
-
   for (const [folder, query, expected] of [
     ["", "rotate gossip key", "operations/rotate"],
     ["", "quorum lost", "runbooks/quorum-lost"],

@@ -9,7 +9,7 @@ import {
   toPagePath,
   toSourcePath,
 } from "../../../../hack/site/links";
-import { movedPages } from "../../../../hack/site/moved-pages";
+
 import { isSearchable } from "../../../../hack/site/search";
 import { stampRevision } from "../../../../hack/site/translations";
 import { uiStrings } from "../../../../hack/site/ui-strings";
@@ -98,12 +98,6 @@ describe("the documentation site", () => {
     equal(keepLanguage("zh/index.md", "/reference/cli.html#init"), "/zh/reference/cli.html#init");
     equal(keepLanguage("zh/index.md", "/"), "/");
     equal(keepLanguage("index.md", "/reference/cli.html"), "/reference/cli.html");
-  });
-
-  it("redirects the pages of earlier releases to pages that exist", () => {
-    const files = listSiteDocuments();
-
-    for (const file of Object.values(movedPages)) ok(files.includes(`docs/${file}`), file);
   });
 
   it("rejects an invalid --base or --port", async () => {
