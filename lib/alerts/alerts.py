@@ -114,9 +114,6 @@ def monitor(config: dict) -> bool:
         if writes_work and is_heartbeat_due and not reporter.has_unknown:
             print(send_heartbeat(config), end="")
 
-    # An earlier release's timers would be outdated after a rollback.
-    state.pop("timers", None)
-
     write_file(config["stateFile"], state)
     save_for_next_boot(config, saved)
     return "failure" not in state

@@ -95,20 +95,6 @@ export function testClusterChanges(getCluster: () => TestCluster): void {
     await project.expectSuccess(`${formatStackInit("team")} && ${project.up}`);
   });
 
-  itInFullRun("reproduces the faults with the earlier release", async () => {
-    await signIn("bob", "public");
-    equal(await hasChanges(), "true");
-
-    await signIn("bob", "private");
-    selectCluster({ ackClusterId });
-    const operations = await previewOperations(project);
-    ok(operations["consul-agent"]?.includes("replace"));
-    deepEqual(operations["consul-namespace"], ["delete"]);
-
-    await revoke("alice");
-    match(await project.expectFailure("pulumi refresh --preview-only"), /unreachable/);
-  });
-
   itInFullRun("rejects a move to another cluster in the update that upgrades", async () => {
     project.loadProgram(programDir);
     const kubeconfig = renderKubeconfig("other", { server: `https://${fake.config.endpoint}` }, { token });

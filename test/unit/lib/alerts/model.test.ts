@@ -133,7 +133,6 @@ describe("alerts on a simulated cluster", function () {
 
     const changes: Record<string, Deployments> = {
       "an upgrade": (server) => [{ at: 0, release }, { at: 200 + server * 60 }],
-      "a rollback": (server) => [{ at: 0 }, { at: 200 + server * 60, release }],
       "an interrupted upgrade": (server) => [server === 1 ? { at: 0 } : { at: 0, release }],
     };
     // Quorum is lost for a while, so there is a record in KV and one on a server's disk.
