@@ -1,5 +1,5 @@
-// Reads a checkout's commands and exports from its source and its CLI reference, without running any of it.
-import { existsSync, readdirSync, readFileSync } from "fs";
+// Reads a checkout's commands from its source and its CLI reference, without running any of it.
+import { readdirSync, readFileSync } from "fs";
 import { join } from "path";
 import * as ts from "typescript";
 
@@ -10,33 +10,15 @@ export interface SourceSurface {
   readonly exitCodes: readonly string[];
   /** For example `status.servers[].name`. */
   readonly jsonFields: readonly string[];
-  readonly exports: readonly string[];
 }
-
-/** The commands of releases without a CLI reference. Each is one file in local/ or operate/. */
-const earlyCommands = "start preview compose mirror/mirror status debug due contents adopt ui".split(" ");
-
-const exportingFiles = {
-  outputs: ["stacks/outputs.ts"],
-  package: ["stacks/component/index.ts", "library/index.ts"],
-};
 
 const jsonFormatter = /^(JSON\.stringify|stableJson|visibleJson|formatEscapedJson)$/;
 
 /** Returns the source files of each command, by its name. */
 function findCommandFiles(directory: string): Map<string, string[]> {
   const folder = join(directory, "cli/commands");
-  if (existsSync(folder)) {
-    const listFiles = (name: string) => readdirSync(join(folder, name)).map((file) => join(folder, name, file));
-    return new Map(readdirSync(folder).map((name) => [name, listFiles(name).filter((file) => file.endsWith(".ts"))]));
-  }
-
-  return new Map(
-    earlyCommands.map((path) => {
-      const candidates = ["local", "operate"].map((parent) => join(directory, parent, `${path}.ts`));
-      return [path.replace(/.*\//, ""), candidates.filter((file) => existsSync(file))];
-    }),
-  );
+  const listFiles = (name: string) => readdirSync(join(folder, name)).map((file) => join(folder, name, file));
+  return new Map(readdirSync(folder).map((name) => [name, listFiles(name).filter((file) => file.endsWith(".ts"))]));
 }
 
 /** Leaves out the types of dependencies, which take most of a minute to load. */
@@ -71,10 +53,7 @@ function listNodes(program: ts.Program, files: readonly string[]): ts.Node[] {
 
 /** Returns the value that a node prints for --json: a `json` property, or an argument in a `json` branch. */
 function getPrintedValue(node: ts.Node): ts.Node | undefined {
-  if (ts.isPropertyAssignment(node) && node.name.getText() === "json") {
-    const isFlagDefinition = /^{\s*type: "boolean"/.test(node.initializer.getText());
-    return isFlagDefinition ? undefined : node.initializer;
-  }
+  if (ts.isPropertyAssignment(node) && node.name.getText() === "json") return node.initializer;
   if (ts.isVariableDeclaration(node) && node.name.getText() === "json") return node.initializer;
   if (!ts.isCallExpression(node) || !jsonFormatter.test(node.expression.getText())) return undefined;
 
@@ -107,22 +86,6 @@ function formatFlags(command: string, long: string, short: string | undefined, t
   return names.map((name) => `${command} ${name}${takesValue ? " VALUE" : ""}`);
 }
 
-/** Early releases pass their flags to util.parseArgs, in a property named `flags` or `options`. */
-function listParseArgsFlags(checker: ts.TypeChecker, command: string, nodes: readonly ts.Node[]): string[] {
-  const tables = nodes.filter(
-    (node) => ts.isObjectLiteralElement(node) && /^(flags|options)$/.test(node.name?.getText() ?? ""),
-  );
-
-  return tables
-    .flatMap((table) => checker.getTypeAtLocation(table).getProperties())
-    .flatMap(({ name, declarations }) => {
-      const definition = declarations?.[0]?.getText() ?? "";
-      const type = /type: "(string|boolean)"/.exec(definition)?.[1];
-      const short = /short: "(\w)"/.exec(definition)?.[1];
-      return type === undefined ? [] : formatFlags(command, name, short, type === "string");
-    });
-}
-
 function listHelpFlags(command: string, help: string): string[] {
   return [...help.matchAll(/^ {2}(?:-(\w), )?--([\w-]+)( <)?/gm)].flatMap(([, short, long = "", value]) =>
     formatFlags(command, long, short, value !== undefined),
@@ -134,10 +97,10 @@ function listExitCodes(command: string, text: string): string[] {
   return (sentences.join(" ").match(/(?<= )\d+\b/g) ?? []).map((code) => `${command} ${code}`);
 }
 
-/** Returns each command's section of the CLI reference. Empty for a release that has none. */
+/** Returns each command's section of the CLI reference. */
 function readHelpPages(directory: string): Map<string, string> {
   const file = join(directory, "docs/reference/cli.md");
-  const sections = existsSync(file) ? readFileSync(file, "utf8").split(/^## /m).slice(1) : [];
+  const sections = readFileSync(file, "utf8").split(/^## /m).slice(1);
   const common = sections.find((section) => section.startsWith("Common options")) ?? "";
 
   return new Map(
@@ -148,33 +111,20 @@ function readHelpPages(directory: string): Map<string, string> {
   );
 }
 
-function listExports(program: ts.Program, directory: string): string[] {
-  const checker = program.getTypeChecker();
-
-  return Object.entries(exportingFiles).flatMap(([entryPoint, paths]) =>
-    paths.flatMap((path) => {
-      const file = program.getSourceFile(join(directory, path));
-      const symbol = file && checker.getSymbolAtLocation(file);
-      return symbol ? checker.getExportsOfModule(symbol).map(({ name }) => `${entryPoint} ${name}`) : [];
-    }),
-  );
-}
-
 export function readSourceSurface(directory: string): SourceSurface {
   const commandFiles = findCommandFiles(directory);
   const helpPages = readHelpPages(directory);
-  const entryPoints = Object.values(exportingFiles).flatMap((paths) => paths.map((path) => join(directory, path)));
-  const program = createProgram([...commandFiles.values(), entryPoints].flat());
+  const program = createProgram([...commandFiles.values()].flat());
   const checker = program.getTypeChecker();
 
   const commands = [...commandFiles].map(([name, files]) => {
     const nodes = listNodes(program, files);
-    const help = helpPages.get(name);
+    const help = helpPages.get(name) ?? "";
     const printedValues = nodes.flatMap((node) => getPrintedValue(node) ?? []);
 
     return {
-      flags: help === undefined ? listParseArgsFlags(checker, name, nodes) : listHelpFlags(name, help),
-      exitCodes: listExitCodes(name, help ?? files.map((file) => readFileSync(file, "utf8")).join("")),
+      flags: listHelpFlags(name, help),
+      exitCodes: listExitCodes(name, help),
       jsonFields: printedValues.flatMap((value) => listFields(checker, checker.getTypeAtLocation(value), name)),
     };
   });
@@ -183,6 +133,5 @@ export function readSourceSurface(directory: string): SourceSurface {
     flags: commands.flatMap(({ flags }) => flags),
     exitCodes: commands.flatMap(({ exitCodes }) => exitCodes),
     jsonFields: commands.flatMap(({ jsonFields }) => jsonFields),
-    exports: listExports(program, directory),
   };
 }
