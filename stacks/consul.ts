@@ -1,5 +1,6 @@
 import * as pulumi from "@pulumi/pulumi";
 import { allowGossipFromServers } from "../components/ecs/security-group";
+import { protectFromDestroy } from "../components/guards/deletion-protection";
 import { listPreflights } from "../components/guards/list";
 import { connectToCluster, getJobImage } from "../components/kubernetes/cluster/cluster";
 import { releaseLockAfter } from "../components/lifecycle";
@@ -55,6 +56,9 @@ export function createConsulStack(
   createAddOns(stack, servers, agents, access);
   const leader = protectData(stack, servers, [retired, access?.tokens]);
   const peersSynced = createPeers(stack, servers, { leader, contentsSynced });
+  // `npm start` has no Pulumi state.
+  if (settings.servers?.platform !== "local") protectFromDestroy(scope);
+
   const updated = pulumi.all([retired, leader, peersSynced]);
   const released = servers.lock && releaseLockAfter(servers.lock, updated);
 

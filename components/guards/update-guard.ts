@@ -69,9 +69,8 @@ export function createUpdateGuard(settings: Settings, scope: Scope): UpdateGuard
   const { servers } = settings;
   const preflights: Preflight[] = [];
   const addPreflights = (added: readonly Preflight[]): void => void preflights.push(...added);
-  const { isMocked, resources } = getRun();
-  const record: pulumi.ResourceTransformation = ({ type, name, props }) =>
-    void resources.push({ cluster: scope.name, type, name, props });
+  const { isMocked } = getRun();
+  const record = recordDeclaration(scope);
   // `npm start` has no Pulumi state.
   if (servers?.platform === "local" && isMocked) {
     return { scope: transformScope(scope, record), addPreflights, deployed: Promise.resolve(undefined) };
@@ -183,7 +182,8 @@ async function storeRecord(
   const name = `${scope.name}-owned-objects`;
   const hook = createHook(name, { check: ({ id, oldInputs }) => beforeChange(parseLastUpdate(id, oldInputs?.input)) });
   const hooks = { beforeCreate: [hook], beforeUpdate: [hook] };
-  const stash = new pulumi.Stash(name, { input }, { ...scope.opts, hooks, transformations: [watchRegistration] });
+  const transformations = [recordDeclaration(scope), watchRegistration];
+  const stash = new pulumi.Stash(name, { input }, { ...scope.opts, hooks, transformations });
 
   return parseLastUpdate(await resolveIfKnown(stash.id), await resolveIfKnown(stash.input));
 }
@@ -197,6 +197,12 @@ function rejectOnError<T>({ name }: Scope, checked: Promise<T>): Promise<T> {
     await reportRejection(name);
     throw createRunError((error as Error).message);
   });
+}
+
+function recordDeclaration({ name: cluster }: Scope): pulumi.ResourceTransformation {
+  const { resources } = getRun();
+  return ({ resource, type, name, props, opts }) =>
+    void resources.push({ cluster, resource, type, name, props, protect: opts.protect });
 }
 
 /** A plain `dependsOn` would be stored in the state, where it would tie every resource to the Stash. */

@@ -9,6 +9,9 @@ import { getMonitor, getMonitorAddress } from "./sdk";
 
 export interface DeclaredResource extends Pick<pulumi.ResourceTransformationArgs, "type" | "name" | "props"> {
   readonly cluster: string;
+  readonly resource: pulumi.Resource;
+  /** The resource's own option, without what it inherits. */
+  readonly protect: boolean | undefined;
 }
 
 export class Run {

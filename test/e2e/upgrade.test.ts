@@ -23,7 +23,7 @@ import { FakeBucket } from "../support/fakes/bucket";
 import { WebhookReceiver } from "../support/fakes/webhook-receiver";
 import { eventually } from "../support/harness/health";
 import { previousRelease } from "../support/released/commits";
-import { readStatefulResources } from "../support/released/stateful";
+import { readStatefulResources, unprotectNewStashes } from "../support/released/stateful";
 import { useCleanups } from "../support/runner/cleanup";
 import { resolveTestedConsul, testedVersion } from "../support/runner/consul-binary";
 import { useTempDir } from "../support/runner/temp-dir";
@@ -170,6 +170,7 @@ describe(`the stack that \`init\` of ${previousRelease} writes, for a team that 
     const before = await inspect();
 
     await install(directory);
+    await unprotectNewStashes((args) => stacks.pulumi(args), stack);
     await stacks.up(stack);
 
     deepEqual(await inspect(), before);

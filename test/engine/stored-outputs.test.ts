@@ -16,6 +16,7 @@ import { readRegion, setInstanceStatus } from "../support/engine/region";
 import { previewOperations } from "../support/engine/steps";
 import { formatStackInit } from "../support/engine/vault";
 import { applyChange, Change } from "../support/program/setting-changes";
+import { unprotectNewStashes } from "../support/released/stateful";
 import { useCleanups } from "../support/runner/cleanup";
 import { useTempDir } from "../support/runner/temp-dir";
 
@@ -168,11 +169,13 @@ describe("the stored outputs of the stack that `init` writes", function () {
   it("let the project be rolled back", async function () {
     try {
       loadProgram(checkOutOrSkip(this, firstRelease, directory));
+      await unprotectNewStashes((args) => project.expectSuccess(`pulumi ${args}`), initStack);
       await project.expectSuccess(project.up);
       deepEqual(await readSecrets(), secretsBeforeUpgrade);
 
       project.restoreDeployment();
       loadProgram(checkOutOrSkip(this, earlierRelease, directory));
+      await unprotectNewStashes((args) => project.expectSuccess(`pulumi ${args}`), initStack);
       change({ exportSecrets: undefined });
       await project.expectSuccess(project.up);
       deepEqual((await readExportedSecrets()).managementToken, secrets.managementToken);

@@ -18,3 +18,13 @@ export async function readStatefulResources(
   const resources = deployment.resources.filter(({ type }) => statefulTypes.test(type));
   return Object.fromEntries(resources.map(({ urn, id, outputs }) => [urn, [id, outputs?.result]]));
 }
+
+/** The step of a rollback that lets the previous release delete the protected Stashes that it does not have. */
+export async function unprotectNewStashes(runPulumi: (args: string) => Promise<string>, stack: string): Promise<void> {
+  const json = await runPulumi(`stack export -s ${stack} 2>/dev/null`);
+  const { deployment } = JSON.parse(json) as { deployment: { resources: StoredResource[] } };
+
+  for (const { urn, type, protect } of deployment.resources) {
+    if (protect && type === "pulumi:index:Stash") await runPulumi(`state unprotect --yes -s ${stack} '${urn}'`);
+  }
+}

@@ -1,0 +1,182 @@
+// A destroy that protection refuses changes nothing. test/program/deletion-protection.test.ts walks more stacks.
+
+import { deepEqual, doesNotMatch, equal, match, ok } from "assert/strict";
+import { writeFileSync } from "fs";
+import { buildServers, EcsProject } from "../support/engine/ecs-project";
+import { readResources } from "../support/engine/alicloud/resources";
+import { checkOutOrSkip, requirePulumi } from "../support/engine/project";
+import { detachDisk, readRegion, setInstanceStatus } from "../support/engine/region";
+import { exportResources } from "../support/engine/rejection";
+import { formatStackInit } from "../support/engine/vault";
+import { programDir } from "../../cli/project/paths";
+import { useCleanups } from "../support/runner/cleanup";
+import { useTempDir } from "../support/runner/temp-dir";
+
+/** The last release in which a refused destroy deleted resources. */
+const damagingRelease = "210f34ed";
+
+const common = { environment: "prod", version: "2.1.1" };
+const ecsServers = { servers: buildServers("abc") };
+const agents = { cluster: { context: "fake" }, agents: { cache: { enabled: true } } };
+const apps = { apps: [{ name: "orders", namespace: "default" }], springDiscovery: "heartbeat" };
+
+describe("a destroy of a protected cluster", function () {
+  this.timeout("30m");
+  const directory = useTempDir();
+  const defer = useCleanups();
+  let project: EcsProject;
+
+  before(function () {
+    return requirePulumi(this);
+  });
+
+  async function createProject(source?: string): Promise<void> {
+    const created = new EcsProject(source);
+    defer(() => created.remove());
+    project = created;
+    await project.expectSuccess(formatStackInit("prod"));
+  }
+
+  function configure(settings: object, stack = "prod"): void {
+    const entries = Object.entries({ ...common, ...settings }).map(([key, value]) => [`consul:${key}`, value]);
+    project.editConfig((config) => Object.assign(config, Object.fromEntries(entries)), stack);
+  }
+
+  async function inspect(): Promise<object> {
+    return {
+      state: await exportResources(project),
+      instances: readRegion(project.regionFile).instances,
+      cloud: readResources(project.regionFile),
+    };
+  }
+
+  /** Destroys the selected stack. */
+  async function expectNothingDeleted(moreFlags: readonly string[] = []): Promise<void> {
+    const destroy = "pulumi destroy --yes --skip-preview --non-interactive";
+    const before = await inspect();
+
+    for (const flags of ["", ...moreFlags]) {
+      match(await project.expectFailure(`${destroy} ${flags}`), /is protected/);
+      deepEqual(await inspect(), before, flags);
+    }
+
+    await project.expectSuccess(`${destroy} --exclude-protected`);
+    deepEqual(await inspect(), before);
+  }
+
+  describe("without applications", () => {
+    before(async () => {
+      await createProject();
+      configure({ ...ecsServers, ...agents });
+      await project.expectSuccess(project.up);
+      project.saveDeployment();
+    });
+
+    afterEach(() => project.restoreDeployment());
+
+    it("deletes nothing", async () => {
+      await expectNothingDeleted(["--continue-on-error"]);
+
+      match(await project.expectFailure(`${project.destroy} --run-program`), /is protected/);
+      await project.expectSuccess(`${project.up} --expect-no-changes`);
+    });
+
+    it("does not break the state of an update that leaves out new resources", async () => {
+      configure(apps);
+      for (const flags of [
+        "--target '**::consul-owned-objects' --target-dependents",
+        "--exclude '**::consul-access*'",
+      ]) {
+        doesNotMatch((await project.run(`${project.up} ${flags}`)).text, /integrity/, flags);
+      }
+
+      await project.expectSuccess(project.up);
+      await expectNothingDeleted();
+    });
+
+    it("deletes everything once the state is unprotected", async () => {
+      await project.expectSuccess(`pulumi state unprotect --all --yes && ${project.destroy}`);
+
+      deepEqual(project.listInstances(), []);
+    });
+
+    it("deletes everything once an update has turned the protection off", async () => {
+      configure({ servers: { ...ecsServers.servers, protect: false } });
+      await project.expectSuccess(`${project.up} && ${project.destroy}`);
+
+      deepEqual(project.listInstances(), []);
+    });
+  });
+
+  it("deletes nothing of a server stack, or of an agent stack with applications", async () => {
+    await createProject();
+    configure(ecsServers);
+    await project.expectSuccess(project.up);
+    await expectNothingDeleted();
+
+    writeFileSync(project.stackFile.replace(/prod\.yaml$/, "agents.yaml"), "config:\n  alicloud:region: cn-hangzhou\n");
+    configure({ serversStack: "organization/consul/prod", ...agents, ...apps }, "agents");
+    await project.expectSuccess(`${formatStackInit("agents")} && pulumi up --yes --skip-preview --non-interactive`);
+    await expectNothingDeleted();
+  });
+
+  it("leaves a targeted update able to delete a removed rule", async () => {
+    await createProject();
+    configure({ servers: { ...ecsServers.servers, allowedCidrs: { nodes: ["10.16.0.0/16", "10.17.0.0/16"] } } });
+    await project.expectSuccess(project.up);
+
+    configure(ecsServers);
+    await project.expectSuccess(`${project.up} --target '**10.17.0.0*' --target '**::consul-deletion-protection'`);
+
+    doesNotMatch(JSON.stringify(readResources(project.regionFile)), /10\.17\.0\.0/);
+  });
+
+  it("deletes nothing of server pods", async () => {
+    await createProject();
+    configure({ servers: { platform: "kubernetes" }, backups: {}, ...agents });
+    await project.expectSuccess(project.up);
+
+    await expectNothingDeleted();
+  });
+
+  it("deletes nothing of a ConsulCluster with applications, nor does its removal from the program", async () => {
+    await createProject();
+    const args = JSON.stringify({ ...common, ...ecsServers, ...agents, ...apps });
+    project.writeProgram(`new ConsulCluster("main", ${args}, {}, transports);`);
+    await project.expectSuccess(project.up);
+    await expectNothingDeleted();
+
+    const before = await inspect();
+    project.writeProgram("");
+    match(await project.expectFailure(project.up), /is protected/);
+    deepEqual(await inspect(), before);
+  });
+
+  it("by an earlier release is repaired with one server stopped at a time, as the errors advise", async function () {
+    await createProject(checkOutOrSkip(this, damagingRelease, directory));
+    configure({ ...ecsServers, ...agents });
+    await project.expectSuccess(project.up);
+    const instanceIds = Object.keys(readRegion(project.regionFile).instances);
+    await project.expectFailure(project.destroy);
+    project.loadProgram(programDir);
+
+    const stopped = [];
+    for (let { status, text } = await project.run(project.up); status !== 0;) {
+      const [, id, disk] = /StopInstance[^]*DetachDisk --InstanceId (\S+) --DiskId (\S+)/.exec(text) ?? [];
+      ok(id && disk && stopped.length < 3, text);
+      ok(text.includes(`StartInstance --InstanceId ${id}`), text);
+      stopped.push(id);
+
+      setInstanceStatus(project.regionFile, id, "Stopped");
+      detachDisk(project.regionFile, disk);
+      await project.expectFailure(project.up);
+      equal(readRegion(project.regionFile).instances[id]?.disks.length, 1, "the instance must start with its disk");
+      setInstanceStatus(project.regionFile, id, "Running");
+      ({ status, text } = await project.run(project.up));
+    }
+
+    deepEqual(stopped.sort(), instanceIds.sort());
+    await project.expectDeployedAndProtected();
+    await expectNothingDeleted();
+  });
+});
