@@ -40,7 +40,7 @@ const node = z
   .strictObject({
     name: instanceName.describe("Consul node name and hostname of the instance."),
     zone: text("a zone ID such as cn-hangzhou-h", /^[a-z]+-[a-z0-9-]+$/).describe(
-      "Zone of the instance and its data disk, such as cn-hangzhou-h. Must be in `alicloud:region`. Cannot be changed after creation.",
+      "Zone of the instance and its data disk, such as cn-hangzhou-h. Must be in `alicloud:region`. Change it only with `server replace --zone`.",
     ),
     vswitchId: cloudId("vsw", "the ID of a vSwitch in the server's zone").describe(
       "ID of a vSwitch in the server's zone.",

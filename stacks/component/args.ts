@@ -262,7 +262,7 @@ export interface ConsulClusterArgs {
            */
           name: string;
           /**
-           * Zone of the instance and its data disk, such as cn-hangzhou-h. Must be in `alicloud:region`. Cannot be changed after creation.
+           * Zone of the instance and its data disk, such as cn-hangzhou-h. Must be in `alicloud:region`. Change it only with `server replace --zone`.
            */
           zone: string;
           /**

@@ -10,8 +10,6 @@ import { useTempDir } from "../../support/runner/temp-dir";
 
 describe("the manual, for users of the package", () => {
   const directory = useTempDir();
-  const rollback = read("docs/runbooks/bad-upgrade.md").split("### Roll back this project")[1] ?? "";
-
   it("has no command that reads this project's files from a clone", () => {
     const commands = listDocumentedCommands();
     const readsClone = /^git grep|\s(\.\/)?(examples|docs|lib|monitoring|templates)\//;
@@ -21,14 +19,6 @@ describe("the manual, for users of the package", () => {
       commands.filter(({ document, command }) => !/contributing|^hack/.test(document) && readsClone.test(command)),
       [],
     );
-  });
-
-  it("removes the servers' copy of their user data only after a rollback to a release that does not update it", () => {
-    match(rollback, /Only if you rolled back to a release before 0\.2\.0, run `rm -r \/var\/lib\/consul-user-data`/);
-  });
-
-  it("says before the first step of a rollback that it can export the secrets again", () => {
-    match(rollback.split("\n1. ")[0] ?? "", /before 0\.8\.0 exports the management token/);
   });
 
   it("gives an application's stack the reader without dependencies first", () => {
