@@ -53,6 +53,13 @@ export function findSpringDefect(item: Item, { isReadBySpring }: DefectContext):
   }
 
   const yaml = format === "yaml" ? insertPlaceholders(text) : "";
+  // Text from a web page or an input method has these spaces, which become part of a name.
+  const wideIndent = /^ *[\u00a0\u3000][ \u00a0\u3000]*[\w.-]+:/m.exec(yaml);
+  if (wideIndent) {
+    const line = yaml.slice(0, wideIndent.index).split("\n").length;
+    return { message: `line ${line}: YAML needs plain spaces instead of a no-break or full-width one` };
+  }
+
   const error = findTab(yaml) ?? findSyntaxError(yaml);
   return error === undefined ? undefined : { message: `${error}, so Spring would not start` };
 }

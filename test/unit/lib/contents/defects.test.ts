@@ -31,6 +31,7 @@ const rejected: readonly (readonly [...Case, RegExp])[] = [
   [data, "a:\n    b: 1\n  c: 2\n", /line 3: invalid YAML/],
   [data, "password: *hunter2\n", /invalid YAML \(unidentified alias\)/],
   [data, "on-profile: !hunter2\n", /invalid YAML \(unknown tag\)/],
+  [data, "a:\n\u3000b: 1\n", /line 2: YAML needs plain spaces/],
   [data, "version: @project.version@\n", /invalid YAML/],
   [data, "greeting=你好\n", /ISO-8859-1/],
   [data, Buffer.from("a: 1\n", "utf16le"), /UTF-16 without a byte-order mark/],
