@@ -4,6 +4,7 @@ config:
   # Region of the cluster and the bucket. In mainland China, also set imageRegistry as in Pulumi.staging.yaml.
   alicloud:region: ap-southeast-1
   consul:environment: dev
+  consul:version: 2.1.1
   consul:logLevel: debug
   consul:cluster:
     context: dev
@@ -15,6 +16,8 @@ config:
         tlsSecret: consul-dev-tls
         sourceRanges: [10.20.0.0/16]
   consul:agents:
+    # Keeps HTTP lookups working while an agent is down (docs/reference/cache.md).
+    cache: { enabled: true }
     # Takes dead and terminating pods out of discovery (docs/reference/controller.md).
     controller: { enabled: true }
   # Requires RRSA on the cluster. ACK shows both rrsa values after you enable it (docs/operations/snapshots.md).

@@ -4,6 +4,7 @@
 config:
   alicloud:region: cn-shanghai
   consul:environment: prod
+  consul:version: 2.1.1
   consul:datacenter: aly-consul-sh
   # HashiCorp's release site is slow or unreachable from mainland China. `npm run mirror` copies Consul to your bucket
   # and prints the checksum (docs/operations/mainland-china.md). In other regions, remove the next two settings.

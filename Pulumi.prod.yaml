@@ -4,6 +4,7 @@
 config:
   alicloud:region: cn-hangzhou
   consul:environment: prod
+  consul:version: 2.1.1
   consul:datacenter: aly-consul
   # Docker Hub and HashiCorp's release site are slow or unreachable from mainland China. `npm run mirror` populates
   # these mirrors and prints the checksum (docs/operations/mainland-china.md). In other regions, remove the next three settings.
@@ -62,6 +63,8 @@ config:
   consul:dns:
     coredns: patch
     clusterIp: 172.21.10.53
+  # Applications on Spring Cloud Consul before 3.1.3 need http-check (docs/reference/discovery.md).
+  consul:springDiscovery: heartbeat
   # The application namespaces must already exist.
   consul:apps:
     - name: orders
@@ -109,9 +112,5 @@ config:
   # Maintenance window for scheduled renewals (docs/operations/pipelines.md).
   consul:maintenance:
     timeZone: Asia/Shanghai
-  # Recommended if no scheduled pipeline renews the server certificates, which otherwise expire after a year:
-  # consul:certificates: { serverDays: 1095, renewDays: 365 }
-  # Recommended for Spring applications (docs/reference/discovery.md):
-  # consul:springDiscovery: heartbeat
   # Recommended, for alerts that do not depend on the Kubernetes cluster:
   #   pulumi config set --secret --path consul:alerts.webhookUrl

@@ -3,12 +3,17 @@
 config:
   alicloud:region: cn-hangzhou
   consul:environment: staging
+  consul:version: 2.1.1
   consul:serversStack: organization/consul/staging-servers
   # Docker Hub is slow or unreachable from mainland China (docs/operations/mainland-china.md). In other regions, remove this setting.
   consul:imageRegistry: registry-vpc.cn-hangzhou.aliyuncs.com/example
   consul:cluster:
     ackClusterId: c4444444444444444444444444444444
   consul:agents:
+    # Keeps HTTP lookups working while an agent is down (docs/reference/cache.md).
+    cache:
+      enabled: true
+      image: registry-vpc.cn-hangzhou.aliyuncs.com/example/nginx:1.30.8-alpine # remove along with imageRegistry
     # Takes dead and terminating pods out of discovery (docs/reference/controller.md).
     controller:
       enabled: true
@@ -18,6 +23,8 @@ config:
   consul:dns:
     coredns: patch
     clusterIp: 172.23.10.53
+  # Applications on Spring Cloud Consul before 3.1.3 need http-check (docs/reference/discovery.md).
+  consul:springDiscovery: heartbeat
   consul:apps:
     - name: orders
       namespace: shop

@@ -3,6 +3,7 @@
 config:
   alicloud:region: cn-hangzhou
   consul:environment: staging
+  consul:version: 2.1.1
   consul:datacenter: aly-consul-staging
   # Docker Hub and HashiCorp's release site are slow or unreachable from mainland China. `npm run mirror` populates
   # these mirrors and prints the checksum (docs/operations/mainland-china.md). In other regions, remove the next three settings.
@@ -43,8 +44,11 @@ config:
     ui: true
     tags:
       team: platform
-  # `cache: { enabled: true }` keeps HTTP lookups working while an agent is down (docs/reference/cache.md).
   consul:agents:
+    # Keeps HTTP lookups working while an agent is down (docs/reference/cache.md).
+    cache:
+      enabled: true
+      image: registry-vpc.cn-hangzhou.aliyuncs.com/example/nginx:1.30.8-alpine # remove along with imageRegistry
     # Takes dead and terminating pods out of discovery (docs/reference/controller.md).
     controller:
       enabled: true
@@ -52,6 +56,8 @@ config:
   consul:dns:
     coredns: patch
     clusterIp: 172.20.10.53
+  # Applications on Spring Cloud Consul before 3.1.3 need http-check (docs/reference/discovery.md).
+  consul:springDiscovery: heartbeat
   consul:apps:
     - name: orders
       namespace: shop

@@ -8,7 +8,6 @@ import { defineCommand, formatExamples, UsageError } from "../cli/framework/comm
 import { programDir } from "../cli/project/paths";
 import { getBinaryVersion } from "../cli/tools/consul-binary";
 import { pinnedVersion, validateRelease } from "../lib/consul/versions/releases";
-import { tablesFile } from "./generate/settings-codegen";
 
 /** The npm script of each suite. */
 const suiteScripts: Readonly<Record<string, string>> = {
@@ -54,8 +53,6 @@ function copyTreeWithVersion(version: string): string {
   const replaceInCopy = (file: string, from: string, to: string) =>
     writeFileSync(join(copy, file), readFileSync(join(copy, file), "utf8").replace(from, to));
   replaceInCopy("lib/consul/versions/releases.ts", `"${pinnedVersion}"`, `"${version}"`);
-  // A test compares the settings reference with the default version.
-  replaceInCopy(tablesFile, `\`${pinnedVersion}\``, `\`${version}\``);
 
   return copy;
 }

@@ -7,7 +7,8 @@ import { createProgram, subcommands } from "../cli/main";
 import { listStackNames, parseConfigValue, readStackFile } from "../cli/project/stack-file";
 
 function hasBackups(stack: string): boolean {
-  return parseConfigValue(readStackFile(stack).config, "consul:backups") !== undefined;
+  const backups = parseConfigValue(readStackFile(stack).config, "consul:backups") as { enabled?: boolean } | undefined;
+  return backups !== undefined && backups.enabled !== false;
 }
 
 function verify(stack: string): void {

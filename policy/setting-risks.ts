@@ -93,6 +93,9 @@ const runsOtherCode = "Software from that source runs with access to the stack's
 const lastsLonger = "A leaked key stays usable for longer";
 const grantsAccess = "Its token gets these permissions";
 const revokesToken = "A token may be revoked. Whatever still uses it is denied";
+const losesMembers =
+  "The service consul-members leaves the catalog, so Prometheus without the operator loses the agents";
+const publishesMembers = "A gateway that routes every service can publish the agents' API";
 const exportsSnapshots = "Snapshots, which contain every token, can be read there";
 const skipsHostname = "Any node with a certificate from the CA can pose as a server";
 const servesCopies = "While no agent responds, the cache serves more old answers, also to a revoked token";
@@ -174,6 +177,8 @@ export const securityRules: readonly RiskRule[] = [
   ["agents.controller.enabled", turnedOn, "The controller gets a token that can write the applications' services"],
   ["agents.injection.enabled", turnedOn, "A label gives a pod the token of an application in its namespace"],
   ["machines", added, "The outputs get user data with the gossip key and the agents' token"],
+  ["agents.registerMember", turnedOn, publishesMembers],
+  ["machines.registerMember", turnedOn, publishesMembers],
   ["exportSecrets", turnedOn, "Each stack that references this one may store the management token and every key"],
 
   ["apps", removed, keepsTokens],
@@ -286,7 +291,8 @@ export const accessRules: readonly RiskRule[] = [
   ["servers.aclDefaultPolicy", becomes("deny"), "The agents deny requests without a token"],
 
   ["agents.tolerations", reduced, "Nodes with those taints may lose their agent"],
-  ["agents.registerMember", turnedOff, "The service consul-members leaves the catalog"],
+  ["agents.registerMember", turnedOff, losesMembers],
+  ["machines.registerMember", turnedOff, losesMembers],
   ["agents.listen", reduced, "The agents no longer serve HTTP and DNS on these addresses"],
   ["agents.recursors", reduced, "Without any recursor, the agents refuse DNS queries outside .consul"],
   ["agents.cache.enabled", turnedOff, "Applications that still use the cache lose their connection to Consul"],

@@ -32,6 +32,12 @@ const maxUnavailable = z
   })
   .meta({ title: expectedMaxUnavailable, minimum: 1, pattern: percentage.source });
 
+const registerMember = flag
+  .default(false)
+  .describe(
+    "Registers the agent's API as the service `consul-members`, for Prometheus without the operator. See docs/reference/clients.md#gateways.",
+  );
+
 const kubernetesAgents = z.strictObject({
   // `.optional()` before `.default()` makes the discriminated union pick this schema if `platform` is omitted.
   platform: z
@@ -73,7 +79,7 @@ const kubernetesAgents = z.strictObject({
       "Whether an agent leaves the cluster before it stops. If true, the node's services are not discoverable for several seconds on every restart.",
     ),
   reconnectTimeout: duration().default("15m").describe("How long a failed node stays in the catalog. Use at least 1m."),
-  registerMember: flag.default(true).describe("Registers the `consul-members` service on each node, for monitoring."),
+  registerMember,
   recursors: list(ipv4, "a list of IPv4 addresses")
     .default([])
     .describe("Upstream DNS servers for names outside `.consul`. If empty, such queries are refused."),
@@ -108,4 +114,5 @@ export const machines = z.strictObject({
       "Whether an agent leaves the cluster before it stops. If true, the VM's services are not discoverable for several seconds on every restart.",
     ),
   reconnectTimeout: duration().default("15m").describe("How long a failed VM stays in the catalog."),
+  registerMember,
 });

@@ -2,7 +2,7 @@ import { z } from "zod";
 import { getRegionOfZone, regionPattern } from "../lib/alicloud/regions";
 import { bytes } from "./kubernetes-values";
 import { reportDuplicates, rule } from "./validation";
-import { integer, list, oneOf, text } from "./values";
+import { flag, integer, list, oneOf, text } from "./values";
 
 /** Extracts the ACK cluster ID from an OIDC provider ARN. Undefined if ACK did not create the provider. */
 export function parseRrsaClusterId(providerArn: string): string | undefined {
@@ -54,7 +54,8 @@ const replica = z
     }),
   );
 
-export const backups = z.strictObject({
+const schedule = z.strictObject({
+  enabled: flag.default(true).describe("Set it to false for no scheduled snapshots."),
   everyHours: z
     .literal([1, 2, 3, 4, 6, 8, 12, 24], { error: "must be one of 1, 2, 3, 4, 6, 8, 12, 24 (hours)" })
     .default(6)
@@ -103,6 +104,13 @@ export const backups = z.strictObject({
     .prefault("20Gi")
     .describe("Size of the snapshot CronJob's volume. Applies only if the servers run on Kubernetes."),
 });
+
+export const backups = schedule.check(
+  rule(({ enabled, bucket }, report) => {
+    if (enabled || bucket === undefined) return;
+    report(["enabled"], "conflicts with backups.bucket: the stack has no bucket without snapshots. Remove one of them");
+  }),
+);
 
 /** The names of a stack's RAM roles and policies. They must be unique in the account, across all regions. */
 export interface RamNames {

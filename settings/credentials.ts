@@ -37,6 +37,19 @@ export const gossip = z
     }),
   );
 
+// A new stack outlasts two unattended years, and every `pulumi up` leaves at least one more.
+const defaultServerDays = 1095;
+const defaultRenewDays = 365;
+
+/** The CA is due for rotation once a new server certificate would outlive it, so that must not be at once. */
+function chooseServerDays(caDays: number): number {
+  return Math.min(defaultServerDays, caDays, Math.max(365, Math.floor(caDays / 2)));
+}
+
+function chooseRenewDays(serverDays: number): number {
+  return Math.min(defaultRenewDays, Math.floor((serverDays * 2) / 3));
+}
+
 export const certificates = z
   .strictObject({
     caGeneration: generation.describe(
@@ -49,16 +62,24 @@ export const certificates = z
       .default(3650)
       .describe("Validity period of the CA certificate, in days. A change reissues the certificate with the same key."),
     serverDays: integer(2, 3650, "days")
-      .default(365)
-      .describe("Validity period of server certificates, in days. Must not exceed `certificates.caDays`."),
-    renewDays: integer(1, 365, "days")
-      .default(60)
+      .optional()
+      .meta({ default: defaultServerDays })
       .describe(
-        "`pulumi up` renews server certificates that expire within this many days. Must be less than `certificates.serverDays`.",
+        "Validity period of server certificates, in days. Must not exceed `certificates.caDays`. The default shrinks to half of that, but not below a year.",
+      ),
+    renewDays: integer(1, 365, "days")
+      .optional()
+      .meta({ default: defaultRenewDays })
+      .describe(
+        "`pulumi up` renews server certificates that expire within this many days. Must be less than `certificates.serverDays`. The default shrinks to two thirds of that.",
       ),
     warnDays: integer(1, 365, "days")
       .default(30)
       .describe("Previews warn if a certificate, the CA or the gossip key expires within this many days."),
+  })
+  .transform((block) => {
+    const serverDays = block.serverDays ?? chooseServerDays(block.caDays);
+    return { ...block, serverDays, renewDays: block.renewDays ?? chooseRenewDays(serverDays) };
   })
   .check(
     rule(({ renewDays, serverDays, caDays, caGeneration, caAlsoTrusted }, report) => {

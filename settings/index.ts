@@ -1,5 +1,5 @@
 export { loadCloudConfig } from "./cloud";
-export { loadSettings, readSettings } from "./load";
+export { loadSettings, readDeployedSettings, readSettings } from "./load";
 export { parseSettings } from "./parse";
 export type * from "./schema";
 export { jsonSchema, schema } from "./schema";

@@ -3,6 +3,7 @@ import { z } from "zod";
 import { isNestedTooDeeply, nestingError } from "../lib/util/nesting";
 import { describeMisplacedKeys } from "./misplaced-keys";
 import { parseSettings } from "./parse";
+import { completeDeployedSettings } from "./required";
 import { PlainSettings, schema, Settings } from "./schema";
 import { loadSdk } from "./sdk";
 import { collectWarnings } from "./warnings";
@@ -36,6 +37,12 @@ export function listStackWarnings(settings: Settings): string[] {
  */
 export function readSettings(config: Readonly<Record<string, string>>, project = "consul"): PlainSettings {
   const input = decodeSettings(config, project);
+  return parseSettings(input, isSecretSetting, config["alicloud:region"]);
+}
+
+/** Like `readSettings`, for a stack that is deployed. Its config may lack settings that are required for an update. */
+export function readDeployedSettings(config: Readonly<Record<string, string>>): PlainSettings {
+  const input = completeDeployedSettings(decodeSettings(config, "consul"));
   return parseSettings(input, isSecretSetting, config["alicloud:region"]);
 }
 

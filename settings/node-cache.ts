@@ -19,7 +19,10 @@ const keyPrefixes = list(keyPrefix, "a list of KV prefixes").refine(
 
 export const nodeCache = z
   .strictObject({
-    enabled: flag.default(false).describe("Runs the cache on every node that has an agent."),
+    enabled: flag
+      .default(false)
+      .meta({ default: undefined })
+      .describe("Required. Runs the cache on every node that has an agent."),
     advertise: flag
       .default(true)
       .describe(

@@ -36,7 +36,7 @@ const nodeGossipRules: ExternalObject = {
 const snapshotVolume: ExternalObject = {
   object: "snapshot-volume",
   conflict:
-    "consul:backups is no longer set, so this update would delete the volume that holds the snapshots. " +
+    "consul:backups is no longer enabled, so this update would delete the volume that holds the snapshots. " +
     "Download those that you need, then add snapshot-volume to consul:gate.allowDeletion",
 };
 

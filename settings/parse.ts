@@ -1,6 +1,7 @@
 import { mergeConfig } from "../lib/consul/config/tree";
 import { getMigrationOverrides } from "../lib/consul/migration/compatibility";
 import { dns } from "./cluster";
+import { getServerPlatform, listMissingSettings } from "./required";
 import { crossBlockRules } from "./rules";
 import { jsonSchema, ParsedSettings, PlainSettings, schema } from "./schema";
 import { describeUnknownKey } from "./suggestion";
@@ -10,7 +11,8 @@ import { rule, SettingsError, toValidationIssues } from "./validation";
  * Validates settings and applies defaults.
  * @param isSecret whether to mask a top-level setting's value in errors
  * @param region alicloud:region, if set. Zones are validated against it, and it is passed to pods.
- * @throws SettingsError listing every invalid value or, if all are valid on their own, every violated rule
+ * @throws SettingsError listing every missing setting, and every invalid value or, if all are valid on their own, every
+ * violated rule
  */
 export function parseSettings(
   input: Readonly<Record<string, unknown>>,
@@ -23,22 +25,33 @@ export function parseSettings(
     }),
   );
 
-  const { data, error } = schemaWithRules.safeParse(input);
+  const missing = listMissingSettings(input);
+  const { data, error } = schemaWithRules.safeParse(addPlatformDefaults(input));
   if (error) {
     const issues = toValidationIssues(schema, error, input, isSecret, (block, key) =>
       describeUnknownKey(block, key, jsonSchema()),
     );
-    throw new SettingsError(issues);
+    throw new SettingsError([...issues, ...missing]);
   }
+  if (missing.length > 0) throw new SettingsError(missing);
 
   const protect = data.servers?.platform === "ecs" ? data.servers.protect : undefined;
   return deepFreeze({
     ...data,
     ...applyMigrationConfig(data),
+    backups: data.backups?.enabled ? data.backups : undefined,
     dns: data.dns ?? dns.parse({}),
     protect: protect ?? data.environment === "prod",
     region,
   });
+}
+
+function addPlatformDefaults(input: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>> {
+  const platform = getServerPlatform(input);
+  if (platform === "ecs" && input.backups === undefined) return { ...input, backups: {} };
+  // Local servers have no Pulumi state to keep the secrets in, and no stack can reference them.
+  if (platform === "local" && input.exportSecrets === undefined) return { ...input, exportSecrets: true };
+  return input;
 }
 
 /** During a migration, adds the `extraConfig` that keeps the new nodes compatible with the legacy cluster. */

@@ -18,7 +18,7 @@ import { peers } from "./peers";
 import { gate, servers } from "./servers";
 import { consulVersion, dnsLabel, duration, flag, integer, list, oneOf, text } from "./values";
 
-/** The schema of all settings. Rules that span several blocks are in rules.ts. */
+/** The schema of all settings. Rules that span several blocks are in rules.ts, and settings that only some stacks require in required.ts. */
 export const schema = z.strictObject({
   environment: oneOf("prod", "staging", "dev", "local").describe(
     "Deployment environment. `prod` protects ECS instances, disks and the CA key from deletion and replacement.",
@@ -26,7 +26,10 @@ export const schema = z.strictObject({
   datacenter: dnsLabel.default("dc1").describe("Name of the Consul datacenter."),
   version: consulVersion
     .default(pinnedVersion)
-    .describe("Consul version to run on servers and agents. See docs/reference/settings.md#choose-a-consul-version."),
+    .meta({ default: undefined })
+    .describe(
+      "Required, except for local servers. Consul version to run on servers and agents. See docs/reference/settings.md#choose-a-consul-version.",
+    ),
   downloadMirror: text(
     "an HTTP(S) base URL that serves <version>/consul_<version>_linux_<arch>.zip",
     // The URL is written into a systemd unit, so it must not contain credentials or systemd or shell metacharacters.
@@ -86,9 +89,9 @@ export const schema = z.strictObject({
     .optional()
     .describe("The stack that manages the servers, as organization/project/stack. Conflicts with `servers`."),
   exportSecrets: flag
-    .default(true)
+    .default(false)
     .describe("Exports the keys and tokens to every stack that references this one. See docs/reference/outputs.md."),
-  agents: agents.optional().describe("The Consul client agents. Use `{}` to run them on Kubernetes with the defaults."),
+  agents: agents.optional().describe("The Consul client agents. They run on Kubernetes by default."),
   machines: machines
     .optional()
     .describe(
@@ -101,7 +104,7 @@ export const schema = z.strictObject({
       "Applications and their ACL permissions. When you remove the last one, keep an empty list so that its token is revoked. See docs/operations/applications.md.",
     ),
   springDiscovery: springDiscovery.describe(
-    "Adds variables to the applications' environment that override Spring Cloud Consul's registration and lookup settings. `heartbeat` needs Spring Cloud Consul 3.1.3 or later, and `http-check` needs 2.2 or later. If omitted, no variables are added. See docs/reference/discovery.md.",
+    "Required if the stack has an application or a login. Adds variables to the applications' environment that override Spring Cloud Consul's registration and lookup settings. `heartbeat` needs Spring Cloud Consul 3.1.3 or later, and `http-check` needs 2.2 or later. `none` adds no variables. See docs/reference/discovery.md.",
   ),
   logins: logins
     .optional()
@@ -110,7 +113,9 @@ export const schema = z.strictObject({
     ),
   backups: backups
     .optional()
-    .describe("Scheduled Consul snapshots. If omitted, no snapshots are scheduled. See docs/operations/snapshots.md."),
+    .describe(
+      "Scheduled Consul snapshots. ECS servers take them by default. Server pods take them only if this is set, which `prod` requires. See docs/operations/snapshots.md.",
+    ),
   peers: peers
     .optional()
     .describe(

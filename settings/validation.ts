@@ -159,7 +159,7 @@ export function formatPath(path: Path): string {
   return segments.join("");
 }
 
-function getValueAt(root: unknown, path: Path): unknown {
+export function getValueAt(root: unknown, path: Path): unknown {
   return path.reduce<unknown>((parent, key) => (parent as Record<string | number, unknown> | undefined)?.[key], root);
 }
 

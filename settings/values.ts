@@ -1,6 +1,6 @@
 import { isIPv4 } from "net";
 import { z } from "zod";
-import { oldestSupportedVersion, validateRelease } from "../lib/consul/versions/releases";
+import { oldestSupportedVersion, recommendedVersion, validateRelease } from "../lib/consul/versions/releases";
 import { isCidr } from "../lib/util/ip";
 import { rule } from "./validation";
 
@@ -52,7 +52,7 @@ export const grpc = flag
   );
 
 export const consulVersion = text(
-  `a Consul Community Edition version, ${oldestSupportedVersion} or later, such as 2.0.1`,
+  `a Consul Community Edition version, ${oldestSupportedVersion} or later, such as ${recommendedVersion}`,
   /^(1\.(1[3-9]|[2-9]\d)|2\.\d+)\.\d+$/,
 ).refine((value) => !validateRelease(value), { error: ({ input }) => validateRelease(String(input)) });
 

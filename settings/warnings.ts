@@ -87,18 +87,12 @@ function collectAddOnImageWarnings(user: MirrorUser, region: string): string[] {
     );
 }
 
-/** Backups and alerts belong to the stack that manages the servers. */
-function collectProductionWarnings({ environment, servers, backups, alerts, monitoring }: Settings): string[] {
+/** Alerts belong to the stack that manages the servers. */
+function collectProductionWarnings({ environment, servers, alerts, monitoring }: Settings): string[] {
   const managesServers = servers?.platform === "ecs" || servers?.platform === "kubernetes";
   if (environment !== "prod" || !managesServers) return [];
 
   const warnings: string[] = [];
-  if (backups === undefined) {
-    warnings.push(
-      `consul:backups is not set, so this prod stack takes no scheduled snapshots. Set it, with a bucket (${formatDocsPath("operations/snapshots.md")})`,
-    );
-  }
-
   if (alerts === undefined && !monitoring?.rules) {
     warnings.push(
       servers.platform === "ecs"

@@ -23,7 +23,7 @@ export const outputsVersion = 1;
 
 /**
  * The outputs of a Consul stack. `index.ts` exports them, and other programs read them with `consulOutputs`. A stack
- * that sets consul:exportSecrets to false omits the secret ones.
+ * exports the secret ones only if it sets consul:exportSecrets.
  */
 export interface ConsulOutputs {
   outputsVersion: pulumi.Output<number>;
@@ -163,7 +163,7 @@ function checkVersion(stack: pulumi.StackReference, stackName: string, version: 
 function checkValue(stack: pulumi.StackReference, stackName: string, field: OutputName, value: unknown): void {
   if (value === undefined && isSecret[field]) {
     const message =
-      `stack ${stackName} has no output "${field}". If it sets consul:exportSecrets to false, pass the value from ` +
+      `stack ${stackName} has no output "${field}". Unless it sets consul:exportSecrets, pass the value from ` +
       `\`npx consul-alicloud secret ${field} --stack ${stackName}\` in this stack's own config. Run that command in a ` +
       "project that has the package consul-alicloud. Otherwise run `pulumi up` on that stack with this release";
     throw getSharedError(stack, message, "missing secret");

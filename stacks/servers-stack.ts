@@ -19,7 +19,7 @@ export interface ServersStack {
 }
 
 /** Reads the stack in consul:serversStack. If that exports no secrets, they come from its state. */
-export function readServersStack(stackName: string, { opts }: Scope, exportSecrets: boolean): ServersStack {
+export function readServersStack(stackName: string, { opts }: Scope): ServersStack {
   const reference = new pulumi.StackReference(stackName, undefined, opts);
   const exported = consulOutputs(reference);
   const { datacenter, retryJoin, serverNames, serverUrls, caCertificate, expiry, consulVersion } = exported;
@@ -28,13 +28,6 @@ export function readServersStack(stackName: string, { opts }: Scope, exportSecre
     .all([reference.getOutput("managementToken"), caCertificate])
     .apply(async ([token, ca]: [unknown, string]) => {
       if (token !== undefined) return undefined;
-
-      // A ConsulCluster, which is the parent, exports nothing by itself.
-      if (exportSecrets && opts.parent === undefined) {
-        void pulumi.log.warn(
-          `this stack exports the secrets that ${stackName} does not. Set consul:exportSecrets to false`,
-        );
-      }
       return await readStoredSecrets(stackName, ca);
     });
 

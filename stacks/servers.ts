@@ -60,7 +60,7 @@ function useServersStack({ settings, scope }: Stack): Omit<Servers, "transport" 
   const { serversStack, version } = settings;
   if (serversStack === undefined) throw new Error("either consul:servers or consul:serversStack must be set");
 
-  const { outputs, consulVersion } = readServersStack(serversStack, scope, settings.exportSecrets);
+  const { outputs, consulVersion } = readServersStack(serversStack, scope);
 
   // The other stack exports a new version only after all of its servers run it.
   const ready = pulumi

@@ -7,7 +7,8 @@ import { formatCommand, packaged } from "../../lib/util/hints";
 import { PulumiError } from "../../lib/util/pulumi-cli";
 import { getNameOfStack } from "../../lib/util/stack-reference";
 import { parseUrn } from "../../lib/util/urn";
-import { loadCloudConfig, readSettings, parseSettings, PlainSettings } from "../../settings";
+import { loadCloudConfig, parseSettings, PlainSettings, readDeployedSettings, readSettings } from "../../settings";
+import { completeDeployedSettings } from "../../settings/required";
 import type * as contract from "../../stacks/outputs";
 import { ClusterDirectory, readRunState } from "../local-cluster/cluster-directory";
 import { readLocalOutputs } from "../local-cluster/outputs";
@@ -202,7 +203,8 @@ export async function readDeployedCluster(
   const outputs = getStackOutputs(state);
   if (state.length > 1 && outputs.outputsVersion === undefined) {
     const hasOurResources = state.some(({ type }) => type.startsWith("consul:index:"));
-    if (hasOurResources) throw new UnfinishedDeploymentError(stackRef, readSettings(config), loadCloudConfig(config));
+    if (hasOurResources)
+      throw new UnfinishedDeploymentError(stackRef, readDeployedSettings(config), loadCloudConfig(config));
 
     throw new Error(
       `${stackRef} does not contain a Consul cluster: it has no ConsulCluster resource and no "outputsVersion" output`,
@@ -217,7 +219,7 @@ export async function readDeployedCluster(
   const generations = readDeployedGenerations(state);
   return {
     project,
-    settings: readSettings(config),
+    settings: readDeployedSettings(config),
     pulumiConfig: config,
     cloud: loadCloudConfig(config),
     outputs,
@@ -282,7 +284,8 @@ function readComponent(
   if (outputs.settings === undefined) throw createReleaseMismatchError(stackRef);
 
   const region = config["alicloud:region"];
-  const settings = parseSettings(outputs.settings as Readonly<Record<string, unknown>>, undefined, region);
+  const args = completeDeployedSettings(outputs.settings as Readonly<Record<string, unknown>>);
+  const settings = parseSettings(args, undefined, region);
   return { settings, cloud: loadCloudConfig(cloud ?? config), outputs, component: name };
 }
 

@@ -1,5 +1,5 @@
 import { createHash } from "crypto";
-import { isNewer, pinnedVersion } from "../../lib/consul/versions/releases";
+import { isNewer, recommendedVersion } from "../../lib/consul/versions/releases";
 import { formatTokenUuid } from "../../lib/consul/config/secrets";
 import { buildFakeOutputs, fakePem } from "../../stacks/component/mock-outputs";
 import { secretOutputs } from "../../stacks/outputs";
@@ -76,8 +76,8 @@ export const prodOutputs: Readonly<Record<string, unknown>> = {
   outputsVersion: 1,
   environment: "prod",
   datacenter: "aly-consul",
-  consulVersion: pinnedVersion,
-  consulImage: `hashicorp/consul:${pinnedVersion}`,
+  consulVersion: recommendedVersion,
+  consulImage: `hashicorp/consul:${recommendedVersion}`,
   retryJoin: ["10.16.190.28", "10.16.190.40", "10.16.190.70"],
   serverNames: ["consul-1", "consul-2", "consul-3"],
   serverUrls: ["https://10.16.190.28:8501", "https://10.16.190.40:8501", "https://10.16.190.70:8501"],
@@ -102,8 +102,8 @@ export const prodServersOutputs: Readonly<Record<string, unknown>> = {
 };
 
 /** An offline run cannot read a servers stack. It assumes that the servers are no older than this stack's agents. */
-export function createFixtureProviders(version: string = pinnedVersion): FixtureProviders {
-  const consulVersion = isNewer(version, pinnedVersion) ? version : pinnedVersion;
+export function createFixtureProviders(version: string = recommendedVersion): FixtureProviders {
+  const consulVersion = isNewer(version, recommendedVersion) ? version : recommendedVersion;
   return new FixtureProviders({ ...prodServersOutputs, consulVersion });
 }
 

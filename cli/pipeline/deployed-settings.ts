@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from "util";
 import type { PulumiOptions } from "../../lib/util/pulumi-cli";
+import { addMissingSettings } from "../../settings/required";
 import { ConfigValues, queryPulumi, readConfigValues } from "../deployment/pulumi";
 import { findLastDeployment, listHistoryArgs, parseUpdates, Update, versionKeys } from "./history";
 
@@ -22,8 +23,8 @@ export async function findChangedSettings(stack: string, project: string, option
 }
 
 function compareSettings({ config: deployed, startedBy }: Update, committed: ConfigValues, project: string): string[] {
-  const getValue = (config: ConfigValues, key: string) => config[key]?.objectValue ?? config[key]?.value;
-  const differs = (key: string) => !isDeepStrictEqual(getValue(deployed, key), getValue(committed, key));
+  const [deployedValues, committedValues] = [readValues(deployed), readValues(committed)];
+  const differs = (key: string) => !isDeepStrictEqual(deployedValues[key], committedValues[key]);
 
   // The schedule passes these itself, and will again.
   const isOverride = (key: string) => startedBy === "schedule" && versionKeys.includes(key);
@@ -33,4 +34,15 @@ function compareSettings({ config: deployed, startedBy }: Update, committed: Con
 
   const keys = Object.keys({ ...deployed, ...committed }).sort();
   return keys.filter((key) => differs(key) && !isOverride(key) && !isProviderCredential(key));
+}
+
+/** A required setting that was added with its deployed value is no change. */
+function readValues(config: ConfigValues): Record<string, unknown> {
+  const values = Object.entries(config).map(([key, entry]) => [key, entry?.objectValue ?? entry?.value] as const);
+  const settings = values.flatMap(([key, value]) =>
+    key.startsWith("consul:") ? [[key.slice("consul:".length), value] as const] : [],
+  );
+  const completed = Object.entries(addMissingSettings(Object.fromEntries(settings)));
+
+  return Object.fromEntries([...values, ...completed.map(([name, value]) => [`consul:${name}`, value] as const)]);
 }

@@ -1,5 +1,6 @@
 import { existsSync, readdirSync, readFileSync } from "fs";
 import { basename, extname, join } from "path";
+import { pinnedVersion } from "../../lib/consul/versions/releases";
 import { packaged } from "../../lib/util/hints";
 import { jsonSchema } from "../../settings";
 import type { JsonSchema } from "../../settings/json-schema";
@@ -160,7 +161,7 @@ function getString(value: YamlValue | undefined, ...[key, ...rest]: string[]): s
  * @throws if the file is missing or invalid
  */
 export function stackConfig(stack: string, directory = projectDir): Record<string, string> {
-  return { ...getScalarDefaults(), ...withoutContents(readStackFile(stack, directory).config) };
+  return withScalarDefaults(withoutContents(readStackFile(stack, directory).config));
 }
 
 /**
@@ -175,7 +176,7 @@ export function loadPlaintextConfig(stack: string): Record<string, string> {
         "environments. Use plaintext values for a local cluster",
     );
   }
-  return { ...getScalarDefaults(), ...config };
+  return withScalarDefaults(config);
 }
 
 /** Returns a configuration without `contentsSettings` and `consul:apps[].contents`. */
@@ -203,15 +204,18 @@ export function parseConfigValue(config: Readonly<Record<string, string>>, key: 
   }
 }
 
-/** Returns the defaults of the top-level string and number settings. */
-function getScalarDefaults(): Record<string, string> {
+/** Adds the defaults of the top-level string and number settings. */
+function withScalarDefaults(config: Readonly<Record<string, string>>): Record<string, string> {
   const settings = Object.entries(jsonSchema().properties ?? {}) as [string, JsonSchema][];
 
   const defaults: Record<string, string> = {};
   for (const [key, { default: value }] of settings) {
     if (typeof value === "string" || typeof value === "number") defaults[`consul:${key}`] = String(value);
   }
-  return defaults;
+
+  const servers = parseConfigValue(config, "consul:servers") as { platform?: unknown } | null | undefined;
+  if (servers?.platform === "local") defaults["consul:version"] = pinnedVersion;
+  return { ...defaults, ...config };
 }
 
 /**

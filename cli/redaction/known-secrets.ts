@@ -17,13 +17,20 @@ export function listKnownSecrets({ outputs, settings, directory }: Stack): strin
 
 export function listSecretSettings({
   gossip,
+  servers,
   migration,
   cluster,
   registryCredentials,
   alerts,
 }: PlainSettings): string[] {
+  const existing = servers?.platform === "existing" ? servers : undefined;
+
   return [
     gossip.existingKey,
+    existing?.gossipKey,
+    existing?.otherGossipKey,
+    existing?.agentToken,
+    existing?.managementToken,
     migration?.legacyTls?.caKey,
     cluster?.kubeconfig,
     registryCredentials?.password,

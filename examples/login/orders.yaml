@@ -40,7 +40,7 @@ spec:
         # and later), so the token is still valid while the application deregisters. A preStop hook would run too early,
         # concurrently with the application's hook.
         - name: consul-login
-          image: hashicorp/consul:1.22.7
+          image: hashicorp/consul:2.1.1
           restartPolicy: Always
           command: [/bin/sh, -c]
           args:
@@ -79,7 +79,7 @@ spec:
       containers:
         # Replace with your own image. This one registers itself, sends heartbeats and deregisters when it is stopped.
         - name: orders
-          image: hashicorp/consul:1.22.7
+          image: hashicorp/consul:2.1.1
           command: [/bin/sh, -c]
           args:
             - |

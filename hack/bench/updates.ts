@@ -22,7 +22,7 @@ async function measureUpdates(source: string, progress: Progress): Promise<Timin
   try {
     project.useFakeServers("slow-region");
     project.useFakeServersInRotate("slow-region");
-    project.editConfig((config) => delete config["consul:backups"]);
+    project.editConfig((config) => (config["consul:backups"] = { enabled: false }));
     await project.expectSuccess(`pulumi stack init ${stack} && ${project.up}`);
 
     const noChange = await timeRuns(progress, "`up` without changes", 3, up);

@@ -36,10 +36,11 @@ const targets: readonly Target[] = [
 
 /** Between them, these stacks deploy every script. */
 const stacks: Readonly<Record<string, Readonly<Record<string, unknown>>>> = {
-  prod: { "consul:machines": {} },
+  prod: { "consul:machines": {}, "consul:exportSecrets": true },
   dev: {
     "consul:servers": { platform: "kubernetes", storage: { nfs: { server: "10.0.0.9", path: "/consul" } } },
-    "consul:apps": [{ name: "orders", namespace: "shop", springDiscovery: "heartbeat" }],
+    "consul:apps": [{ name: "orders", namespace: "shop" }],
+    "consul:springDiscovery": "heartbeat",
   },
   staging: { "consul:migration": {} },
 };
@@ -78,7 +79,10 @@ export async function generateHostReadme(): Promise<string> {
 async function renderTargets(): Promise<(script: string) => string[]> {
   const runs: FixtureRun[] = [];
   for (const [stack, settings] of Object.entries(stacks)) {
-    const entries = Object.entries(settings).map(([key, value]) => [key, JSON.stringify(value)]);
+    const entries = Object.entries(settings).map(([key, value]) => [
+      key,
+      typeof value === "string" ? value : JSON.stringify(value),
+    ]);
     runs.push(await runFixture(stack, (config) => void Object.assign(config, Object.fromEntries(entries))));
   }
   const rendered = targets.map(({ effect, select }) => ({ effect, json: JSON.stringify(runs.map(select)) }));

@@ -223,7 +223,7 @@ export const steps = {
   }),
   takeFirstSnapshot: defineStep({
     title: "Run the snapshot schedule once",
-    when: "`backups` is set, and the schedule has never run",
+    when: "The stack has a snapshot schedule that has never run",
     lock: "none",
     apply: takeFirstSnapshot,
   }),

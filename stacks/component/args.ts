@@ -12,7 +12,7 @@ export interface ConsulClusterArgs {
    */
   datacenter?: string;
   /**
-   * Consul version to run on servers and agents. See docs/reference/settings.md#choose-a-consul-version. Default: "1.22.7".
+   * Required, except for local servers. Consul version to run on servers and agents. See docs/reference/settings.md#choose-a-consul-version.
    */
   version?: string;
   /**
@@ -102,11 +102,11 @@ export interface ConsulClusterArgs {
      */
     caDays?: number;
     /**
-     * Validity period of server certificates, in days. Must not exceed `certificates.caDays`. Default: 365.
+     * Validity period of server certificates, in days. Must not exceed `certificates.caDays`. The default shrinks to half of that, but not below a year. Default: 1095.
      */
     serverDays?: number;
     /**
-     * `pulumi up` renews server certificates that expire within this many days. Must be less than `certificates.serverDays`. Default: 60.
+     * `pulumi up` renews server certificates that expire within this many days. Must be less than `certificates.serverDays`. The default shrinks to two thirds of that. Default: 365.
      */
     renewDays?: number;
     /**
@@ -646,11 +646,11 @@ export interface ConsulClusterArgs {
    */
   serversStack?: string;
   /**
-   * Exports the keys and tokens to every stack that references this one. See docs/reference/outputs.md. Default: true.
+   * Exports the keys and tokens to every stack that references this one. See docs/reference/outputs.md. Default: false.
    */
   exportSecrets?: boolean;
   /**
-   * The Consul client agents. Use `{}` to run them on Kubernetes with the defaults.
+   * The Consul client agents. They run on Kubernetes by default.
    */
   agents?: {
     /**
@@ -732,7 +732,7 @@ export interface ConsulClusterArgs {
      */
     reconnectTimeout?: string;
     /**
-     * Registers the `consul-members` service on each node, for monitoring. Default: true.
+     * Registers the agent's API as the service `consul-members`, for Prometheus without the operator. See docs/reference/clients.md#gateways. Default: false.
      */
     registerMember?: boolean;
     /**
@@ -748,7 +748,7 @@ export interface ConsulClusterArgs {
      */
     cache?: {
       /**
-       * Runs the cache on every node that has an agent. Default: false.
+       * Required. Runs the cache on every node that has an agent.
        */
       enabled?: boolean;
       /**
@@ -905,6 +905,10 @@ export interface ConsulClusterArgs {
      * How long a failed VM stays in the catalog. Default: "15m".
      */
     reconnectTimeout?: string;
+    /**
+     * Registers the agent's API as the service `consul-members`, for Prometheus without the operator. See docs/reference/clients.md#gateways. Default: false.
+     */
+    registerMember?: boolean;
   };
   /**
    * Resolution of .consul names from pods. See docs/operations/dns.md.
@@ -1002,7 +1006,7 @@ export interface ConsulClusterArgs {
     revokeOldToken?: boolean;
   }[];
   /**
-   * Adds variables to the applications' environment that override Spring Cloud Consul's registration and lookup settings. `heartbeat` needs Spring Cloud Consul 3.1.3 or later, and `http-check` needs 2.2 or later. If omitted, no variables are added. See docs/reference/discovery.md.
+   * Required if the stack has an application or a login. Adds variables to the applications' environment that override Spring Cloud Consul's registration and lookup settings. `heartbeat` needs Spring Cloud Consul 3.1.3 or later, and `http-check` needs 2.2 or later. `none` adds no variables. See docs/reference/discovery.md.
    */
   springDiscovery?: "heartbeat" | "http-check" | "none";
   /**
@@ -1053,9 +1057,13 @@ export interface ConsulClusterArgs {
     }[];
   };
   /**
-   * Scheduled Consul snapshots. If omitted, no snapshots are scheduled. See docs/operations/snapshots.md.
+   * Scheduled Consul snapshots. ECS servers take them by default. Server pods take them only if this is set, which `prod` requires. See docs/operations/snapshots.md.
    */
   backups?: {
+    /**
+     * Set it to false for no scheduled snapshots. Default: true.
+     */
+    enabled?: boolean;
     /**
      * Interval between snapshots in hours, starting at midnight UTC. Default: 6.
      */

@@ -10,7 +10,7 @@ import { clusterComponentType } from "../../lib/update/resource-names";
 import { parseSettings } from "../../settings";
 import { collectWarnings } from "../../settings/warnings";
 import { createConsulStack } from "../consul";
-import type { ConsulOutputs } from "../outputs";
+import { ConsulOutputs, secretOutputs } from "../outputs";
 import type { ConsulClusterArgs } from "./args";
 import { createCloudClient } from "./cloud-client";
 import { completeUserMocks } from "./mock-outputs";
@@ -45,6 +45,7 @@ export class ConsulCluster extends pulumi.ComponentResource {
     const outputs = failUpdateOnThrow(() => createChildren(this, name, args, transports));
 
     Object.assign(this, selectComponentOutputs(outputs, this));
+    if (!args.exportSecrets) hideSecrets(this);
     // Commands such as `status` read the settings from the state, because they are not in a stack file.
     this.registerOutputs({ ...outputs, settings: pulumi.secret(args) });
   }
@@ -53,6 +54,11 @@ export class ConsulCluster extends pulumi.ComponentResource {
   protected override registerOutputs(outputs?: pulumi.Inputs): void {
     if (outputs) super.registerOutputs(outputs);
   }
+}
+
+/** A program that exports a resource exports its enumerable properties. It can still name a secret one. */
+function hideSecrets(cluster: ConsulCluster): void {
+  for (const name of secretOutputs) Object.defineProperty(cluster, name, { enumerable: false });
 }
 
 function createChildren(

@@ -6,12 +6,12 @@ import { mkdirSync, readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import { parse } from "yaml";
 import { programDir } from "../../cli/project/paths";
-import { parseState, State } from "../../components/pulumi/decrypted-state";
-import { encodeGossipKey, formatTokenUuid } from "../../lib/consul/config/secrets";
+import { parseState } from "../../components/pulumi/decrypted-state";
 import { createAccount } from "../support/alicloud/account";
 import { startFakeAlicloud } from "../support/alicloud/server";
 import { extractCommands, extractSection } from "../support/docs/documents";
 import { forgetKubernetesObjects } from "../support/engine/alicloud/resources";
+import { listCredentials } from "../support/engine/credentials";
 import { copyExampleApplication, installPackage } from "../support/engine/installed-package";
 import { Project, requirePulumi } from "../support/engine/project";
 import { applyChange, Change } from "../support/program/setting-changes";
@@ -29,17 +29,6 @@ exports.environment = environment;`;
 /** With the Consul stacks' passphrase, a reader decrypts their outputs, as on a backend that does so for everyone. */
 const passphrases = { decrypting: "", separate: "PULUMI_CONFIG_PASSPHRASE='of the application alone'" };
 type Reader = keyof typeof passphrases;
-
-/** Lists the keys and tokens that a stack has generated, each in the forms in which it is used, by resource name. */
-function listCredentials(state: State): [string, string[]][] {
-  return state.flatMap(({ urn, type, outputs = {} }): [string, string[]][] => {
-    const name = urn.split("::").at(-1) ?? "";
-    const hex = String(outputs.result);
-
-    if (type.endsWith(":RandomPassword")) return [[name, [hex, formatTokenUuid(hex), encodeGossipKey(hex)]]];
-    return type.endsWith(":PrivateKey") ? [[name, String(outputs.privateKeyPem).split("\n").slice(1, 2)]] : [];
-  });
-}
 
 describe("the state of an application's stack", function () {
   this.timeout("30m");

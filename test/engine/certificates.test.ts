@@ -31,7 +31,7 @@ interface SettingChange {
 const distributing = { caAlsoTrusted: [2] };
 const switched = { caGeneration: 2, caAlsoTrusted: [1] };
 
-const settingChanges: Readonly<Record<keyof typeof certificates.shape, SettingChange>> = {
+const settingChanges: Readonly<Record<keyof typeof certificates.in.shape, SettingChange>> = {
   caDays: { to: { caDays: 7300 }, changed: allCertificates },
   serverDays: { to: { serverDays: 90 }, changed: serverCertificates },
   renewDays: { to: { renewDays: 364 }, changed: [] },

@@ -1,5 +1,4 @@
 import { equal, ok } from "assert/strict";
-import { certificateDefaults } from "../../cli/commands/init/defaults";
 import { resolveTestedConsul } from "../support/runner/consul-binary";
 import { fetchServerCertificate } from "../support/harness/trust";
 import { OperationsFixture } from "../support/local/operations";
@@ -7,14 +6,13 @@ import { OperationsFixture } from "../support/local/operations";
 const twoYearsMs = 731 * 86_400_000;
 
 // libfaketime cannot move the clock of a Go program, so the stack's credentials are issued two years ago instead.
-describe("a stack from `init` on which nobody has run anything for two years", function () {
+describe("a stack with the default lifetimes on which nobody has run anything for two years", function () {
   this.timeout("30m");
   let fixture: OperationsFixture;
 
   before(async () => {
     fixture = await OperationsFixture.start({
       binary: await resolveTestedConsul(),
-      config: { "consul:certificates": JSON.stringify(certificateDefaults) },
       now: () => new Date(Date.now() - twoYearsMs),
     });
   });

@@ -10,7 +10,7 @@ import { createPlaceholder } from "../../cli/project/placeholder";
 import { listKnownSecrets } from "../../cli/redaction/known-secrets";
 import { redactLines } from "../../lib/util/redact";
 import { decompressUserData } from "../../lib/instance/boothook";
-import { pinnedVersion } from "../../lib/consul/versions/releases";
+import { recommendedVersion } from "../../lib/consul/versions/releases";
 import { buildPluginSchema } from "../../plugin/schema";
 import { findViolations, readStackSettings } from "../../policy/rules";
 import { parseSettings } from "../../settings";
@@ -64,7 +64,7 @@ describe("consul:alerts", () => {
   });
 
   it("accepts outputs in the component, and detects the format once they resolve", async () => {
-    const cloud = new FakeCloud({ names: ["consul-1", "consul-2", "consul-3"], version: pinnedVersion });
+    const cloud = new FakeCloud({ names: ["consul-1", "consul-2", "consul-3"], version: recommendedVersion });
     const providers = { ...createMockProviders(), cloud };
     const run = await runProgram("prod", { "alicloud:region": "cn-hangzhou" }, providers, () => {
       const outputs = {
@@ -72,7 +72,12 @@ describe("consul:alerts", () => {
         signingSecret: pulumi.secret(secret),
         proxyUrl: pulumi.secret(alerts.proxyUrl),
       };
-      new ConsulCluster("consul", { environment, servers, alerts: outputs }, {}, { cloud });
+      new ConsulCluster(
+        "consul",
+        { environment, version: recommendedVersion, servers, alerts: outputs },
+        {},
+        { cloud },
+      );
       return {};
     });
 
@@ -85,7 +90,10 @@ describe("consul:alerts", () => {
 
   it("is valid in an offline preview, which cannot decrypt it", () => {
     const entries = Object.keys(alerts).map((key, i) => [key, createPlaceholder(`consul:alerts.${key}`, i)] as const);
-    equal(getSettingsErrors({ environment, servers, alerts: Object.fromEntries(entries) }), "");
+    equal(
+      getSettingsErrors({ environment, version: recommendedVersion, servers, alerts: Object.fromEntries(entries) }),
+      "",
+    );
   });
 
   const mistakes: readonly [unknown, RegExp][] = [
@@ -102,7 +110,7 @@ describe("consul:alerts", () => {
   for (const [block, expected] of mistakes) {
     it(`reports "${expected.source}" without showing a secret`, () => {
       throws(
-        () => parseSettings({ environment, servers, alerts: block }),
+        () => parseSettings({ environment, version: recommendedVersion, servers, alerts: block }),
         ({ message }: Error) => expected.test(message) && !anySecret.test(message),
       );
     });
@@ -115,7 +123,7 @@ describe("consul:alerts", () => {
 
   it("is redacted in logs and debug bundles, also if only its token appears", () => {
     const outputs = { gossipKeys: [], agentToken: "", managementToken: "" };
-    const stack = { settings: parseSettings({ environment, servers, alerts }), outputs };
+    const stack = { settings: parseSettings({ environment, version: recommendedVersion, servers, alerts }), outputs };
     const lines = [...Object.values(alerts), `invalid: ${token}`, `GET /${checkId}`, `password ${password}@`];
 
     doesNotMatch(redactLines(lines, listKnownSecrets(stack as unknown as Stack)).join(), anySecret);

@@ -17,6 +17,7 @@ function runWithApps(apps: unknown, stack: "prod-servers" | "prod" = "prod-serve
   return runFixture(stack, (config) => {
     disableFeatures(config);
     config["consul:apps"] = JSON.stringify(apps);
+    config["consul:exportSecrets"] = "true";
   });
 }
 
@@ -118,7 +119,7 @@ describe("applications outside Kubernetes", () => {
 
   it("take their token from their own stack's config if the Consul stack exports no secrets", async () => {
     const run = await runFixture("prod", (config) => {
-      Object.assign(config, { "consul:apps": JSON.stringify([billing]), "consul:exportSecrets": "false" });
+      Object.assign(config, { "consul:apps": JSON.stringify([billing]) });
     });
     const runConsumer = (token?: string) =>
       runProgram("prod", {}, new FixtureProviders(getOutputValues(run)), () => {
@@ -131,7 +132,7 @@ describe("applications outside Kubernetes", () => {
     deepEqual(outputs.last, { value: { name: "SPRING_CLOUD_CONSUL_TOKEN", value: "own token" }, secret: true });
     await rejects(
       runConsumer(),
-      /has no output "appTokens"\. If it sets consul:exportSecrets to false, pass .* --stack organization\/consul\/prod`/,
+      /has no output "appTokens"\. Unless it sets consul:exportSecrets, pass .* --stack organization\/consul\/prod`/,
     );
     for (const empty of ["", "\n"]) await rejects(runConsumer(empty), /the token of application "billing" is empty/);
   });

@@ -44,7 +44,9 @@ describe("a stack with the controller", () => {
     const runWith = (http_config: object) =>
       runFixture("prod-agents", (config) => {
         enableController(config);
-        editConfigBlock(config, "agents", (agents) => (agents.extraConfig = { http_config }));
+        editConfigBlock(config, "agents", (agents) =>
+          Object.assign(agents, { cache: { enabled: false }, extraConfig: { http_config } }),
+        );
       });
 
     await rejects(runWith({ allow_write_http_from: ["127.0.0.0/8", "::1/128"] }), /controller writes from other nodes/);

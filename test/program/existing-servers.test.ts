@@ -7,6 +7,7 @@ import { FixtureProviders, FixtureRun, prodServersOutputs, runFixture } from "..
 import { programDir } from "../../cli/project/paths";
 import { deriveAccessorId } from "../../lib/consul/acl/objects";
 import { getResource, listResources, readSecretData } from "../support/program/resources";
+import { addRequiredSettings } from "../support/program/edit";
 import { useTempDir } from "../support/runner/temp-dir";
 
 type Tree = Readonly<Record<string, unknown>>;
@@ -20,12 +21,13 @@ function runWithExistingServers(servers: Tree = {}, overrides: Tree = {}) {
     cluster: { context: "prod" },
     servers: { platform: "existing", addresses, ...servers },
     agents: {},
+    exportSecrets: true,
     ...overrides,
   };
   const entries = Object.entries(settings).map(([key, value]) => [`consul:${key}`, JSON.stringify(value)] as const);
   const config = { "consul:environment": "prod", "consul:datacenter": "aly-consul", ...Object.fromEntries(entries) };
 
-  return runFixture("existing", undefined, new FixtureProviders(prodServersOutputs), config);
+  return runFixture("existing", addRequiredSettings, new FixtureProviders(prodServersOutputs), config);
 }
 
 const getInputs = (run: FixtureRun, name: string): Tree => getResource(run, name).inputs;
@@ -176,14 +178,14 @@ describe("a stack with existing servers", () => {
 
     const renderPreview = async (extraFields: string) => {
       const servers = `{ platform: existing, addresses: [10.16.190.28]${extraFields} }`;
-      const settings = `  consul:environment: prod\n  consul:cluster: { context: prod }\n  consul:agents: {}\n`;
+      const settings = `  consul:environment: prod\n  consul:version: 2.1.1\n  consul:cluster: { context: prod }\n  consul:agents: { cache: { enabled: false } }\n`;
       writeFileSync(join(directory, "Pulumi.mine.yaml"), `config:\n${settings}  consul:servers: ${servers}\n`);
       return formatPreview(await preview("mine", undefined, directory), { full: true });
     };
 
     it("masks nothing if the stack has no secrets", async () => {
       const text = await renderPreview("");
-      match(text, /^ *consul-agent \(consul KubernetesAgents\)/m);
+      match(text, /^ *consul-agent \(consul KubernetesAgents\b/m);
       ok(!text.includes("[secret]"));
     });
 
@@ -198,7 +200,7 @@ describe("a stack with existing servers", () => {
     it("works with encrypted values that only the Pulumi CLI can read", async () => {
       const encrypted = ["gossipKey", "otherGossipKey", "agentToken", "managementToken", "caCertificate"];
       const text = await renderPreview(encrypted.map((key) => `, ${key}: { secure: v1:a }`).join(""));
-      match(text, /consul-agent \(consul KubernetesAgents\)/);
+      match(text, /consul-agent \(consul KubernetesAgents\b/);
     });
   });
 });

@@ -82,7 +82,7 @@ describe("applications", () => {
   });
 
   it("are created by a Job that gets exactly the desired ACL objects and the management token as files", async () => {
-    const run = await runWith({ apps: [orders, billing] });
+    const run = await runWith({ apps: [orders, billing], exportSecrets: true });
 
     const files = readSecretData(run, "consul-access-secrets");
     const id = getGrantOwner({ project: "consul", stack: "prod" }).replace("consul-alicloud:apps:", "");

@@ -6,7 +6,7 @@ import { FixtureProviders, prodOutputs } from "../../cli/offline/fixtures";
 import { RegisteredResource } from "../../cli/offline/resource-recorder";
 import { ProgramRun, runProgram } from "../../cli/offline/run-program";
 import type { CloudConfig } from "../../lib/alicloud/config";
-import { pinnedVersion } from "../../lib/consul/versions/releases";
+import { recommendedVersion } from "../../lib/consul/versions/releases";
 import { stableJson } from "../../lib/util/stable-json";
 import { ConsulCluster } from "../../stacks/component";
 import { resolveCloudConfig } from "../../stacks/component/cloud-client";
@@ -15,13 +15,13 @@ import { runCommittedStack } from "../support/program/committed-run";
 import { createCertificate, readCertificate, readKey } from "../support/fixtures/legacy-pki";
 import { createTempDir } from "../support/runner/temp-dir";
 
-const createCloud = () => new FakeCloud({ names: ["consul-1", "consul-2", "consul-3"], version: pinnedVersion });
+const createCloud = () => new FakeCloud({ names: ["consul-1", "consul-2", "consul-3"], version: recommendedVersion });
 
 /** Runs a program that creates `ConsulCluster` components, and passes it fake transports for them. */
 function runWithFakes(program: (transports: object) => unknown, cloud = createCloud()): Promise<ProgramRun> {
   const fixtures = new FixtureProviders(prodOutputs);
   const providers = { resource: fixtures.resource.bind(fixtures), call: fixtures.call.bind(fixtures), cloud };
-  const transports = { cloud, pods: (count: number) => createFakePodTransport(count, pinnedVersion) };
+  const transports = { cloud, pods: (count: number) => createFakePodTransport(count, recommendedVersion) };
 
   return runProgram("prod", { "alicloud:region": "cn-hangzhou" }, providers, () => program(transports) ?? {});
 }

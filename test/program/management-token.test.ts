@@ -4,7 +4,9 @@ import { getUpdateEffect } from "../../lib/instance/diff";
 import { Tags } from "../../lib/instance/tags";
 
 function run(stack: string, tokens: object): Promise<FixtureRun> {
-  return runFixture(stack, (config) => (config["consul:tokens"] = JSON.stringify(tokens)));
+  return runFixture(stack, (config) => {
+    Object.assign(config, { "consul:tokens": JSON.stringify(tokens), "consul:exportSecrets": "true" });
+  });
 }
 
 function listNames({ resources }: FixtureRun, pattern: RegExp): string[] {

@@ -5,8 +5,7 @@ import { checkAgentPlacement, checkPodPrivileges } from "../../policy/pods";
 import { getPath, getPodSpec } from "../../policy/resources";
 import { loadSettings } from "../../settings/load";
 import { collectWarnings } from "../../settings/warnings";
-import { runCommittedStack } from "../support/program/committed-run";
-import { editConfigBlock } from "../support/program/edit";
+import { disableAddOns, editConfigBlock } from "../support/program/edit";
 
 const getInputs = ({ resources }: FixtureRun, name: string) => resources.find((each) => each.name === name)?.inputs;
 
@@ -35,7 +34,10 @@ describe("a stack with the node-local cache", () => {
 
   it("has alerts that other stacks do not", async () => {
     match(JSON.stringify(getInputs(run, "consul-monitoring-rules")), /ConsulCacheMissing/);
-    doesNotMatch(JSON.stringify(getInputs(await runCommittedStack("prod-agents"), "consul-monitoring-rules")), /Cache/);
+    doesNotMatch(
+      JSON.stringify(getInputs(await runFixture("prod-agents", disableAddOns), "consul-monitoring-rules")),
+      /Cache/,
+    );
   });
 
   it("warns about the default image only in mainland China", () => {

@@ -7,6 +7,7 @@ import { findResource, getResource } from "../support/program/resources";
 function runWith(agents: object): Promise<ProgramRun> {
   return runFixture("prod-agents", (config) => {
     config["consul:apps"] = JSON.stringify([{ name: "orders", namespace: "shop" }]);
+    config["consul:springDiscovery"] = "none";
     editConfigBlock(config, "agents", (block) => Object.assign(block, agents));
   });
 }
@@ -20,8 +21,8 @@ function listAppAddresses(run: ProgramRun): string[] {
 describe("consul:agents.cache", () => {
   const agentAddresses = ["$(HOST_IP):8500", "$(HOST_IP):8500", "consul-agent.consul.svc:8500"];
 
-  it("is off by default, and moves applications to the cache without restarting the agents", async () => {
-    const off = await runWith({ cache: undefined });
+  it("moves applications to the cache without restarting the agents", async () => {
+    const off = await runWith({ cache: { enabled: false } });
     const on = await runWith({ cache: { enabled: true } });
 
     assert.equal(findResource(off, "consul-cache"), undefined);

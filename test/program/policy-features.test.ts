@@ -38,7 +38,7 @@ const commonFeatures: Readonly<Record<string, (config: Config) => void>> = {
     image: "registry.example.com/consul:1.22.6",
     hostDataPath: "/srv/consul",
     leaveOnStop: true,
-    registerMember: false,
+    registerMember: true,
     recursors: ["100.100.2.136"],
     resources: { limits: { memory: "1Gi" } },
     priorityClassName: "high",

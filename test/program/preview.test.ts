@@ -9,7 +9,7 @@ import { formatGoldenFile, readGoldenFile } from "../../cli/commands/preview/gol
 import { preview } from "../../cli/commands/preview/preview";
 import { environments } from "../../cli/offline/fixtures";
 import { programDir } from "../../cli/project/paths";
-import { pinnedVersion } from "../../lib/consul/versions/releases";
+import { recommendedVersion } from "../../lib/consul/versions/releases";
 import { runCommittedStack } from "../support/program/committed-run";
 import { copyStackFiles, readProjectFile } from "../support/project/project-files";
 import { runCommand } from "../support/cli/run-command";
@@ -70,7 +70,7 @@ describe("npm run preview", () => {
   it("shows user data as the script that the instance will run", async () => {
     const { out } = await runPreview("prod", "--full");
     equal(out.match(/\| {3}#cloud-boothook$/gm)?.length, 3);
-    ok(out.includes(`ExecStart=/usr/local/lib/consul/versions/${pinnedVersion}/consul agent`));
+    ok(out.includes(`ExecStart=/usr/local/lib/consul/versions/${recommendedVersion}/consul agent`));
   });
 
   it("shows the resource tree, with protection and dependencies, between two copies of the summary", async () => {

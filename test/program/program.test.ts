@@ -16,14 +16,16 @@ const filterByType = (resources: readonly RegisteredResource[], type: string) =>
 
 const getServerName = (resource: RegisteredResource) => String(resource.inputs.instanceName);
 
+const exportSecrets = (config: Record<string, string>): void => void (config["consul:exportSecrets"] = "true");
+
 describe("the whole program", () => {
   for (const environment of environments) {
     it(`matches the snapshot of ${environment} (update with: npm run expected)`, async () => {
       equal(formatGoldenFile(await runCommittedStack(environment)), readGoldenFile(environment));
     });
 
-    it(`leaks no secret of ${environment} into a disableFeatures input or output`, async () => {
-      const run = await runCommittedStack(environment);
+    it(`leaks no secret of ${environment} into a plain input or output`, async () => {
+      const run = await runFixture(environment, exportSecrets);
       const secrets = [
         ...run.secrets,
         ...["gossipKey", "gossipKeys", "agentToken", "managementToken"].map((name) => String(run.outputs[name]?.value)),
@@ -37,7 +39,7 @@ describe("the whole program", () => {
           const text = serializeWithDecoded(value);
           plainInputCount += 1;
           for (const secret of secrets) {
-            ok(!text.includes(secret), `${resource.urn} has a secret in its disableFeatures input ${key}`);
+            ok(!text.includes(secret), `${resource.urn} has a secret in its plain input ${key}`);
           }
         }
         if (resource.type.endsWith(":ConfigMap")) deepEqual(resource.secretInputs, [], "a ConfigMap is public");
@@ -388,13 +390,13 @@ describe("an agents-only stack", () => {
       (filterByType(resources, ":ConfigMap")[0]?.inputs.data as Record<string, string>)["consul.json"] ?? "";
     deepEqual((JSON.parse(config) as { retry_join: unknown }).retry_join, prodServersOutputs.retryJoin);
     equal((JSON.parse(config) as { datacenter: unknown }).datacenter, "aly-consul-sh");
-    equal(outputs.gossipKey?.secret, true);
+    equal(outputs.gossipKey, undefined);
     ok(filterByType(resources, ":Secret")[0]?.secretInputs.includes("data"));
   });
 
   it("starts its agents with the servers stack's whole gossip keyring", async () => {
     const getKeyring = async (stackOutputs: Record<string, unknown>) => {
-      const run = await runFixture("prod-agents", undefined, new FixtureProviders(stackOutputs));
+      const run = await runFixture("prod-agents", exportSecrets, new FixtureProviders(stackOutputs));
       const secrets = filterByType(run.resources, ":Secret").find(({ name }) => name === "consul-agent-secrets");
       const data = secrets?.inputs.data as Record<string, string>;
       const { value, secret } = run.outputs.gossipKeys ?? {};

@@ -62,7 +62,7 @@ describe("consul:registryCredentials", () => {
   });
 
   it("logs in to the registry of a custom image, or to `server`", async () => {
-    const agents = { "consul:agents": '{"image":"registry.example.com:5000/consul:custom"}' };
+    const agents = { "consul:agents": '{"image":"registry.example.com:5000/consul:custom","cache":{"enabled":false}}' };
 
     deepEqual(Object.keys((await run("prod-agents", login, agents)).auths), ["registry.example.com:5000"]);
     deepEqual(Object.keys((await run("prod-agents", { ...login, server: "a.example" }, agents)).auths), ["a.example"]);

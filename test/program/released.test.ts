@@ -34,7 +34,10 @@ function listOutputs(directory: string): string[] {
     const text = readFileSync(join(directory, `test/expected/${stack}.json`), "utf8");
     const { outputs } = JSON.parse(text) as { outputs: Record<string, { secret: boolean; value: unknown }> };
 
-    return Object.entries(outputs).flatMap(([name, { secret, value }]) =>
+    // Only the local stack still exports its secrets.
+    const exported = Object.entries(outputs).filter(([, { secret }]) => !secret || stack === "local");
+
+    return exported.flatMap(([name, { secret, value }]) =>
       listKeyPaths(value, `${stack} ${secret ? "secret" : "plain"} ${name}`),
     );
   });

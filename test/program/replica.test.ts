@@ -4,7 +4,7 @@ import { validateCloudInputs } from "../../cli/offline/cloud-validation";
 import { FakeCloud } from "../../cli/offline/fake-cloud";
 import { FixtureProviders, runFixture } from "../../cli/offline/fixtures";
 import { ProgramRun, runProgram } from "../../cli/offline/run-program";
-import { pinnedVersion } from "../../lib/consul/versions/releases";
+import { recommendedVersion } from "../../lib/consul/versions/releases";
 import { ConsulCluster } from "../../stacks/component";
 import { readClusterArgs } from "../support/program/cluster-args";
 import { RamDocument } from "../support/fakes/storage";
@@ -164,7 +164,7 @@ describe("consul:backups.replica", () => {
   it("takes the credentials of a ConsulCluster's own provider, and the region from the zones", async () => {
     const args = { ...readClusterArgs("prod-servers"), backups: { bucket: "first", replica } };
     const nodes = args.servers.nodes.map((node, i) => ({ ...node, zone: `eu-central-1${"abc".charAt(i)}` }));
-    const cloud = new FakeCloud({ names: nodes.map(({ name }) => name), version: pinnedVersion });
+    const cloud = new FakeCloud({ names: nodes.map(({ name }) => name), version: recommendedVersion });
     const providers = Object.assign(new FixtureProviders(), { cloud });
 
     const component = await runProgram("own", { "alicloud:profile": "of-the-stack" }, providers, () => {

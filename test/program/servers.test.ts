@@ -8,7 +8,7 @@ import { Cloud } from "../../lib/alicloud/cloud";
 import { anonymousAccessor } from "../../lib/consul/acl/objects";
 import { listVersionWarnings } from "../../lib/consul/versions/advisories";
 import { renderInstanceCommand } from "../../lib/consul/commands";
-import { pinnedVersion, recommendedVersion } from "../../lib/consul/versions/releases";
+import { recommendedVersion } from "../../lib/consul/versions/releases";
 import { digest } from "../../lib/consul/config/secrets";
 import { editConfigBlock } from "../support/program/edit";
 import { readSecretData } from "../support/program/resources";
@@ -19,7 +19,7 @@ const filterByType = (resources: readonly RegisteredResource[], type: string) =>
 /** The instances of the prod stack. They are healthy unless a test passes another status. */
 class ProdCloud extends FakeCloud {
   constructor(private readonly status = "Running") {
-    super({ names: ["consul-1", "consul-2", "consul-3"], version: pinnedVersion });
+    super({ names: ["consul-1", "consul-2", "consul-3"], version: recommendedVersion });
   }
 
   override async machines(vpcId?: string, tag?: { key: string; value: string }) {
@@ -54,7 +54,7 @@ describe("servers in the whole program", () => {
         "snapshots/cluster.sh",
       ],
     );
-    equal(outputs.consulVersion?.value, pinnedVersion);
+    equal(outputs.consulVersion?.value, recommendedVersion);
 
     const instances = filterByType(resources, ":Instance").map(({ urn }) => urn);
     for (const urn of instances) ok(filterByType(resources, ":DaemonSet")[0]?.options.dependsOn.includes(urn), urn);
@@ -71,10 +71,11 @@ describe("servers in the whole program", () => {
     for (const { inputs, options } of filterByType(resources, ":Instance")) {
       deepEqual(options.hooks, { BeforeUpdate: [`consul-${String(inputs.instanceName)}-quorum-gate`] });
       const tags = inputs.tags as Record<string, string>;
-      deepEqual([tags["consul-version"], tags["consul-gossip"], tags["consul-ca"]], [pinnedVersion, "1", "1"]);
+      deepEqual([tags["consul-version"], tags["consul-gossip"], tags["consul-ca"]], [recommendedVersion, "1", "1"]);
     }
 
     const { resources: changed } = await runFixture("prod", (config) => {
+      config["consul:exportSecrets"] = "true";
       editConfigBlock(config, "gossip", (gossip) => Object.assign(gossip, { generation: 3, alsoAccepted: [2] }));
       editConfigBlock(config, "certificates", (certificates) =>
         Object.assign(certificates, { caGeneration: 2, caAlsoTrusted: [1] }),
@@ -119,6 +120,7 @@ describe("servers in the whole program", () => {
       "prod",
       (config) => {
         editConfigBlock(config, "tokens", (tokens) => (tokens.agentGeneration = 2));
+        config["consul:exportSecrets"] = "true";
         editConfigBlock(config, "gossip", (gossip) => Object.assign(gossip, { generation: 2, alsoAccepted: [1] }));
       },
       providers,
@@ -202,6 +204,7 @@ describe("servers in the whole program", () => {
 
   it("get one gossip key per generation, and share the whole keyring with the agents as a secret", async () => {
     const { resources, outputs } = await runFixture("prod", (config) => {
+      config["consul:exportSecrets"] = "true";
       editConfigBlock(config, "gossip", (gossip) => Object.assign(gossip, { generation: 2, alsoAccepted: [1] }));
     });
 
@@ -228,6 +231,7 @@ describe("servers in the whole program", () => {
     const existingKey = `${"A".repeat(43)}=`;
     const getTagAndKeyIndex = async (gossip: object) => {
       const { resources, outputs } = await runFixture("prod", (config) => {
+        config["consul:exportSecrets"] = "true";
         editConfigBlock(config, "gossip", (block) => Object.assign(block, gossip, { existingKey }));
       });
       const tags = filterByType(resources, ":Instance").map(
@@ -270,7 +274,7 @@ describe("servers in the whole program", () => {
     // Newer Pulumi SDKs prefix the message with the inputs that depend on the failed output.
     await rejects(runVersion("2.9.0"), ({ message }: Error) =>
       message.endsWith(
-        `consul:version is 2.9.0, but the servers of organization/consul/prod-servers run ${pinnedVersion}: update that stack first`,
+        `consul:version is 2.9.0, but the servers of organization/consul/prod-servers run ${recommendedVersion}: update that stack first`,
       ),
     );
   });
@@ -295,7 +299,7 @@ describe("servers in the whole program", () => {
       deepEqual(versionWarnings, []);
 
       await runFixture("prod-servers");
-      deepEqual(versionWarnings, listVersionWarnings(pinnedVersion));
+      deepEqual(versionWarnings, listVersionWarnings(recommendedVersion));
     });
 
     it("are logged for the default sources in mainland China, and for a mirror without a checksum", async () => {

@@ -25,7 +25,11 @@ function buildServers(zone: string, systemDiskEncrypted?: boolean) {
 const parse = (servers: object) => parseSettings({ environment: "dev", version: recommendedVersion, servers });
 
 function run(servers: object) {
-  const config = { "consul:environment": "prod", "consul:servers": JSON.stringify(servers) };
+  const config = {
+    "consul:environment": "prod",
+    "consul:version": recommendedVersion,
+    "consul:servers": JSON.stringify(servers),
+  };
   return runFixture("prod", undefined, undefined, config);
 }
 

@@ -6,8 +6,6 @@ config:
   consul:environment: prod
   consul:version: 2.1.1
   consul:datacenter: init-prod
-  # Keeps keys and tokens out of the stacks that reference this one (docs/reference/outputs.md).
-  consul:exportSecrets: false
   consul:servers:
     platform: ecs
     vpcId: vpc-bp1k7q2m9x4c8v5n3z6w1
@@ -59,10 +57,6 @@ config:
     bucketDays: 30
     noncurrentDays: 7
     ramPrefix: consul-init-prod-ap-southeast-5
-  # Only `pulumi up` renews server certificates. Shorten their life only if a pipeline runs it on a schedule.
-  consul:certificates:
-    serverDays: 1095
-    renewDays: 365
   # When a scheduled pipeline may renew certificates and check for drift.
   consul:maintenance:
     days: [tue, wed, thu]

@@ -138,7 +138,8 @@ function renderExistingServerSettings(cluster: Cluster, ca: string | undefined):
 
   // With a custom domain, alt_domain is needed for .consul.
   const altDomain = config?.domain === "consul" ? config.altDomain : "";
-  lines.push(`  consul:agents: ${altDomain === "" ? "{}" : `{ extraConfig: { alt_domain: ${quote(altDomain)} } }`}`);
+  lines.push("  consul:agents:", "    cache: { enabled: true }");
+  if (altDomain !== "") lines.push(`    extraConfig: { alt_domain: ${quote(altDomain)} }`);
   return lines;
 }
 

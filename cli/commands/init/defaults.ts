@@ -1,9 +1,6 @@
 import { createHash } from "crypto";
 import { Plan } from "./model";
 
-/** A new stack outlasts two unattended years, and every `pulumi up` leaves at least one more. */
-export const certificateDefaults = { serverDays: 1095, renewDays: 365 } as const;
-
 const maxBucketNameLength = 63;
 
 /** The name must be unique in all of OSS, as a VPC's ID is. docs/ram-policy.json allows its prefix. */

@@ -4,7 +4,7 @@ import { recommendedVersion } from "../../../lib/consul/versions/releases";
 import { parseMinorVersion } from "../../../lib/kubernetes/version";
 import { formatPortableDocsPath, formatSchemaComment } from "../../../lib/util/hints";
 import { suggestRamPrefix } from "../../../settings/backups";
-import { certificateDefaults, chooseBucketName, chooseTimeZone } from "./defaults";
+import { chooseBucketName, chooseTimeZone } from "./defaults";
 import { Network, Plan, Server } from "./model";
 import { NewStack } from "./names";
 import { quote, quoteList } from "./quote";
@@ -28,11 +28,9 @@ export function renderStackFile(plan: Plan, role: NewStack["role"], serversStack
     `consul:environment: ${plan.environment}`,
     `consul:version: ${recommendedVersion}`,
     hasServers ? `consul:datacenter: ${quote(plan.datacenter)}` : `consul:serversStack: ${quote(serversStack)}`,
-    `# Keeps keys and tokens out of the stacks that reference this one (${formatPortableDocsPath("reference/outputs.md")}).`,
-    "consul:exportSecrets: false",
     ...(hasServers ? ["consul:servers:", ...indent(renderServers(plan, role))] : []),
     ...(hasAgents ? renderAgents(plan) : []),
-    ...(hasServers ? [...renderBackups(plan), ...renderCertificates()] : []),
+    ...(hasServers ? renderBackups(plan) : []),
     ...(plan.environment === "dev" ? [] : renderMaintenance(plan)),
   ];
 
@@ -147,15 +145,6 @@ function renderBackups(plan: Plan): string[] {
     "  bucketDays: 30",
     "  noncurrentDays: 7",
     `  ramPrefix: ${quote(suggestRamPrefix(plan.datacenter, plan.region))}`,
-  ];
-}
-
-function renderCertificates(): string[] {
-  return [
-    "# Only `pulumi up` renews server certificates. Shorten their life only if a pipeline runs it on a schedule.",
-    "consul:certificates:",
-    `  serverDays: ${certificateDefaults.serverDays}`,
-    `  renewDays: ${certificateDefaults.renewDays}`,
   ];
 }
 

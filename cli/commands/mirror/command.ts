@@ -16,8 +16,8 @@ ${formatDocsPath("operations/mainland-china.md")} for the bucket policy.`;
 const examples = formatExamples([
   "consul-alicloud mirror --stack prod --to oss://example-mirror/consul --image registry.example.com/platform",
   `consul-alicloud mirror --stack prod --version ${recommendedVersion}`,
-  "consul-alicloud mirror --to oss://example-mirror/consul --region cn-hangzhou",
-  "consul-alicloud mirror --image registry.example.com/platform",
+  `consul-alicloud mirror --version ${recommendedVersion} --to oss://example-mirror/consul --region cn-hangzhou`,
+  `consul-alicloud mirror --version ${recommendedVersion} --image registry.example.com/platform`,
 ]);
 
 export const mirrorCommand = defineCommand(
@@ -30,7 +30,7 @@ export const mirrorCommand = defineCommand(
       .option("--image <registry>", "copy the image, for every architecture, to REGISTRY/consul:VERSION")
       .option("--with-cache", "with --image, also copy the node-local cache's image to REGISTRY/nginx:TAG")
       .option("--with-controller", "with --image, also copy the controller's image to REGISTRY/node:TAG")
-      .option("--version <version>", `Consul version (default: ${mirrorDefaults.version})`)
+      .option("--version <version>", "Consul version. Required without --stack")
       .option("--arch <arch>", `architecture of the instances, amd64 or arm64 (default: ${mirrorDefaults.arch})`)
       .option("--region <region>", "region of the bucket, such as cn-hangzhou")
       .option("--endpoint <url>", "OSS endpoint (default: https://oss-REGION.aliyuncs.com)")

@@ -1,9 +1,8 @@
-import { officialSources, pinnedVersion } from "../../../lib/consul/versions/releases";
+import { officialSources } from "../../../lib/consul/versions/releases";
 import { defaultControllerImage } from "../../../lib/controller/files";
 import { defaultCacheImage } from "../../../lib/node-cache/config";
 
 export const mirrorDefaults = {
-  version: pinnedVersion,
   arch: "amd64",
   from: officialSources.downloadMirror,
   imageFrom: "docker.io/hashicorp/consul",

@@ -46,11 +46,10 @@ export async function mirrorStack(
   }
   // Rejects an invalid registry before anything is copied.
   if (images) stack.parse([{ path: ["imageRegistry"], value: images.pull }]);
-  if (settings.version !== (stack.input.version ?? mirrorDefaults.version)) rejectStalePins(settings, release, images);
+  if (settings.version !== stack.input.version) rejectStalePins(settings, release, images);
 
   const run = { settings, options, progress, key };
   const edits: Edit[] = [
-    // Also if it is the default: a checksum fits only one version, and the default can change.
     { path: ["version"], value: settings.version },
     ...(release ? await mirrorRelease(release, run) : []),
     ...(images ? await mirrorImages(images, run) : []),

@@ -1,4 +1,4 @@
-import { pinnedVersion, validateRelease } from "../../../lib/consul/versions/releases";
+import { recommendedVersion, validateRelease } from "../../../lib/consul/versions/releases";
 import { UsageError } from "../../framework/command";
 import type { Progress } from "../../tools/progress";
 import { mirrorDefaults } from "./defaults";
@@ -8,6 +8,7 @@ import { hashicorpKey } from "./signature";
 
 /** The options of `mirror`; see command.ts. */
 export interface MirrorOptions extends Partial<typeof mirrorDefaults> {
+  readonly version?: string;
   readonly to?: string;
   readonly image?: string;
   readonly withCache?: boolean;
@@ -28,9 +29,14 @@ export async function mirror(options: MirrorOptions, progress: Progress, key = h
   const { to, image, version, arch, region, endpoint, from, imageFrom } = { ...mirrorDefaults, ...options };
   const addOnImages = listAddOnImages(options);
   if (to === undefined && image === undefined) throw new UsageError("nothing to copy. Pass --to, --image or both");
+  if (version === undefined) {
+    throw new UsageError(
+      `pass --version with the stack's consul:version, such as ${recommendedVersion}, or pass --stack`,
+    );
+  }
   validateOptions(version, arch);
 
-  const settings = version === pinnedVersion ? [] : [`consul:version: ${version}`];
+  const settings = [`consul:version: ${version}`];
 
   if (to !== undefined) {
     const destination = await openDestination(to, region, endpoint);
@@ -74,7 +80,7 @@ async function copyAddOnImage(addOnImage: AddOnImage, registry: string, progress
 
 function validateOptions(version: string, arch: string): void {
   if (!/^\d+\.\d+\.\d+$/.test(version)) {
-    throw new UsageError(`--version ${version}: expected a version such as ${pinnedVersion}`);
+    throw new UsageError(`--version ${version}: expected a version such as ${recommendedVersion}`);
   }
 
   const unsupportedReason = validateRelease(version);

@@ -3,7 +3,7 @@
 import { findMissingCommit, MissingCommit } from "../../../policy/commit";
 import { listRisks, Risk } from "../../../policy/risks";
 import type { PlainSettings } from "../../../settings";
-import { readSettings } from "../../../settings/load";
+import { readDeployedSettings, readSettings } from "../../../settings/load";
 import { ConfigValues, queryPulumi, readConfigValues, toProgramConfig } from "../../deployment/pulumi";
 import { findLastDeployment, listHistoryArgs, parseUpdates, Update } from "../../pipeline/history";
 import { Job } from "../../pipeline/job";
@@ -28,7 +28,7 @@ export async function compareWithLastUpdate(job: Job, stack: string): Promise<Ba
 
   const updates = Array.isArray(history) ? listSinceDestroy(parseUpdates(history)) : [];
   const deployedConfig = findLastDeployment(updates)?.config;
-  const [deployed, proposed] = [parseConfig(deployedConfig), parseConfig(config)];
+  const [deployed, proposed] = [parseConfig(deployedConfig, readDeployedSettings), parseConfig(config, readSettings)];
   const isSecret = (key: string): boolean =>
     [deployedConfig, config].some((values) => values?.[`consul:${key}`]?.secret);
 
@@ -48,9 +48,9 @@ function listSinceDestroy(updates: readonly Update[]): readonly Update[] {
 }
 
 /** @returns undefined if the settings are invalid, or if the program sets them in code */
-function parseConfig(config: ConfigValues | undefined): PlainSettings | undefined {
+function parseConfig(config: ConfigValues | undefined, read: typeof readDeployedSettings): PlainSettings | undefined {
   try {
-    return readSettings(toProgramConfig(config ?? {}));
+    return read(toProgramConfig(config ?? {}));
   } catch {
     return undefined;
   }

@@ -2,6 +2,7 @@
 
 import { parseSettings } from "../../../settings";
 import { decodeSettings } from "../../../settings/load";
+import { completeDeployedSettings } from "../../../settings/required";
 import { createDeployment, Deployment } from "../../deployment/deployment";
 import type { Stack } from "../../deployment/stack";
 import { getFileName } from "../../operation/targets";
@@ -27,7 +28,8 @@ export function readRawSettings(deployment: Deployment): RawSettings {
  * @throws if the edited settings are invalid
  */
 export function createEditedDeployment(deployment: Deployment, raw: RawSettings, edits: readonly Edit[]): Deployment {
-  const settings = parseSettings(applyEditsToSettings(raw, edits), undefined, deployment.settings.region);
+  const input = completeDeployedSettings(applyEditsToSettings(raw, edits));
+  const settings = parseSettings(input, undefined, deployment.settings.region);
   return createDeployment({ ...deployment, settings }, deployment.options);
 }
 

@@ -60,7 +60,7 @@ export function findSnapshotProblems(
   const hoursWithoutSnapshot = ageHours ?? (now.getTime() - deploymentCreated.getTime()) / hourMs;
   if (hoursWithoutSnapshot <= maxSnapshotAgeIntervals * everyHours) return [];
 
-  const problem =
-    last === undefined ? "no snapshot has been taken yet" : `the last snapshot is ${hoursWithoutSnapshot} hours old`;
-  return [`${problem} (expected every ${everyHours} hours): ${hint}`];
+  const expected = `expected every ${everyHours} hours`;
+  if (last !== undefined) return [`the last snapshot is ${hoursWithoutSnapshot} hours old (${expected}): ${hint}`];
+  return [`no snapshot has been taken yet (${expected}): ${hint}. If the schedule is not deployed, run \`pulumi up\``];
 }

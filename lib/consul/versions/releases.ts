@@ -1,6 +1,6 @@
 // Known Consul releases and the features that they support. Sources are listed in docs/contributing/assumptions/consul.md.
 
-/** The version of a stack that does not set one. Changing it would upgrade those stacks. */
+/** The version of a local cluster that does not set one, and of a stack that was deployed without one. */
 export const pinnedVersion = "1.22.7";
 
 /** The version that new stacks set, and that warnings recommend. */

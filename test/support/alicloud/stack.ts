@@ -33,7 +33,7 @@ export function createStackSettings({ vswitches }: Account): StackSettings {
       nodeSecurityGroupId,
       keyName: "operators",
     },
-    agents: {},
+    agents: { cache: { enabled: false } },
   };
 }
 

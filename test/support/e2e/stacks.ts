@@ -89,12 +89,13 @@ export async function createStacks(
     workDir: project.workDir,
     env: project.envVars,
     async create(stack, config) {
-      writeFileSync(getStackFile(stack), stringify({ config }));
+      writeFileSync(getStackFile(stack), stringify({ config: project.withRequiredSettings(config) }));
       await project.expectSuccess(formatStackInit(stack));
     },
     configure(stack, changes) {
       const file = parse(readFileSync(getStackFile(stack), "utf8")) as { config: StackConfig };
-      writeFileSync(getStackFile(stack), stringify({ ...file, config: { ...file.config, ...changes } }));
+      const config = project.withRequiredSettings({ ...file.config, ...changes });
+      writeFileSync(getStackFile(stack), stringify({ ...file, config }));
     },
     up: (stack) => project.expectSuccess(formatUp(stack)),
     upAndExpectFailure: (stack) => project.expectFailure(formatUp(stack)),

@@ -3,11 +3,13 @@ import { spawn, spawnSync } from "child_process";
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "fs";
 import { tmpdir } from "os";
 import { join, relative, sep } from "path";
+import { isDeepStrictEqual } from "util";
 import { parse, stringify } from "yaml";
 import { programDir } from "../../../cli/project/paths";
 import { providerTools } from "../../../hack/tools/find";
-import { pinnedVersion } from "../../../lib/consul/versions/releases";
+import { pinnedVersion, recommendedVersion } from "../../../lib/consul/versions/releases";
 import { copyStackFiles, removeAddOns } from "../project/project-files";
+import { withRequiredSettings } from "../project/required-settings";
 import { findToolOrSkip, skipFor } from "../runner/tools";
 import { getResourcesFile } from "./alicloud/resources";
 import { addPulumiToPath, formatFakeProviderScript, getPluginVersion, hasLanguageHost } from "./pulumi-cli";
@@ -95,6 +97,9 @@ export class Project {
   // Both commands skip the preview. Otherwise a test that expects the update to fail would fail in the preview.
   readonly up: string;
   readonly destroy: string;
+  /** What a stack file without consul:version gets. */
+  private readonly consulVersion: string;
+  private isCurrentProgram = false;
 
   constructor(
     readonly stack: string,
@@ -103,6 +108,7 @@ export class Project {
   ) {
     for (const path of [this.workDir, this.backend]) mkdirSync(path);
     this.installPlugins(realPlugins);
+    this.consulVersion = source === programDir ? recommendedVersion : pinnedVersion;
     this.envVars = {
       PATH: `${this.pathDir}:${process.env.PATH}`,
       PULUMI_DISABLE_AUTOMATIC_PLUGIN_ACQUISITION: "true",
@@ -115,7 +121,7 @@ export class Project {
       // Keeps the program away from the developer's own clusters.
       KUBECONFIG: join(this.directory, "no-kubeconfig"),
       REGION_FILE: this.regionFile,
-      PODS_VERSION: pinnedVersion,
+      PODS_VERSION: this.consulVersion,
       ...extraEnv,
     };
     this.stackFile = join(this.workDir, `Pulumi.${stack}.yaml`);
@@ -125,7 +131,7 @@ export class Project {
     this.loadProgram(source);
   }
 
-  /** Replaces the program with a copy of another one. The stack file is kept. */
+  /** Replaces the program with a copy of another one. The stack file is kept, and gets the settings that are required. */
   loadProgram(source: string): void {
     const settings = existsSync(this.stackFile) ? readFileSync(this.stackFile) : undefined;
     rmSync(this.workDir, { recursive: true });
@@ -136,7 +142,17 @@ export class Project {
     removeAddOns(this.workDir);
     symlinkSync(join(programDir, "node_modules"), join(this.workDir, "node_modules"));
 
-    if (settings) writeFileSync(this.stackFile, settings);
+    this.isCurrentProgram = source === programDir;
+    if (!settings) return;
+
+    writeFileSync(this.stackFile, settings);
+    const { config = {} } = (parse(settings.toString()) ?? {}) as { config?: Record<string, unknown> };
+    if (!isDeepStrictEqual(this.withRequiredSettings(config), config)) this.editConfig(() => undefined);
+  }
+
+  /** Completes the `config` block of a stack file. An earlier release needs nothing more. */
+  withRequiredSettings(config: Readonly<Record<string, unknown>>): Record<string, unknown> {
+    return this.isCurrentProgram ? withRequiredSettings(config, this.consulVersion) : config;
   }
 
   /**
@@ -198,12 +214,12 @@ export class Project {
     }
   }
 
-  /** Edits the `config` block of a stack file. */
+  /** Edits the `config` block of a stack file, and adds the required settings that it then lacks. */
   editConfig(edit: (config: Record<string, unknown>) => void, stack = this.stack): void {
     const path = join(this.workDir, `Pulumi.${stack}.yaml`);
     const file = parse(readFileSync(path, "utf8")) as { config: Record<string, unknown> };
     edit(file.config);
-    writeFileSync(path, stringify(file));
+    writeFileSync(path, stringify({ ...file, config: this.withRequiredSettings(file.config) }));
   }
 
   /**

@@ -1,4 +1,6 @@
 import { stackConfig } from "../../../cli/project/stack-file";
+import { decodeSettings } from "../../../settings/load";
+import { addMissingSettings } from "../../../settings/required";
 import { agentAddOns } from "../project/project-files";
 
 /** Removes the cache, the controller and the label's policies. */
@@ -7,6 +9,7 @@ export function disableAddOns(config: Record<string, string>): void {
 
   editConfigBlock(config, "agents", (agents) => {
     for (const addOn of agentAddOns) Reflect.deleteProperty(agents, addOn);
+    if (agents.platform !== "local") agents.cache = { enabled: false };
   });
 }
 
@@ -23,10 +26,12 @@ export function disableFeatures(config: Record<string, string>): void {
     Reflect.deleteProperty(config, `consul:${feature}`);
   }
   disableAddOns(config);
+  config["consul:springDiscovery"] = "none";
 
   const hasEcsServers = config["consul:servers"]?.includes('"ecs"') === true;
   if (!hasEcsServers) return;
 
+  config["consul:backups"] = JSON.stringify({ enabled: false });
   editConfigBlock(config, "servers", (servers) => {
     delete servers.ui;
     delete servers.nodeSecurityGroupId;
@@ -49,4 +54,13 @@ export function editConfigBlock(
   const block = JSON.parse(config[`consul:${key}`] ?? "{}") as Record<string, unknown>;
   change(block);
   config[`consul:${key}`] = JSON.stringify(block);
+}
+
+/** Adds the required settings that a test's change has dropped or called for. They deploy nothing more. */
+export function addRequiredSettings(config: Record<string, string>): void {
+  const settings = decodeSettings(config, "consul");
+
+  for (const [name, value] of Object.entries(addMissingSettings(settings))) {
+    if (value !== settings[name]) config[`consul:${name}`] = typeof value === "string" ? value : JSON.stringify(value);
+  }
 }

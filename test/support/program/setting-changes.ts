@@ -1,5 +1,7 @@
 // Changes to the settings of a committed stack, and what they must not delete.
 
+import { addRequiredSettings } from "./edit";
+
 /** Values by the path of a setting. Undefined removes it. */
 export type Change = Readonly<Record<string, unknown>>;
 
@@ -17,6 +19,7 @@ export const turnOffs: Readonly<Record<"prod" | "dev", readonly Change[]>> = {
     { monitoring: undefined },
     { peers: undefined },
     { backups: undefined },
+    { backups: { enabled: false } },
     { "backups.replica": undefined },
     { "servers.roleName": "theirs" },
     { "servers.ui": false },
@@ -66,6 +69,7 @@ export function applyToJson(config: Record<string, string>, change: Change): voi
     if (block === undefined) Reflect.deleteProperty(config, key);
     else config[key] = typeof block === "string" ? block : JSON.stringify(block);
   }
+  addRequiredSettings(config);
 }
 
 /** Returns the URNs of the deleted resources that held data, or that a remaining one refers to. */

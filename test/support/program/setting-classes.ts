@@ -10,7 +10,7 @@ import { createTempDir } from "../runner/temp-dir";
 export const guardedChanges: Readonly<Record<"prod" | "dev", readonly (readonly [Change, RegExp])[]>> = {
   prod: [
     [{ datacenter: "other" }, /a cluster cannot be renamed/],
-    [{ version: "1.21.5" }, /cannot downgrade Consul/],
+    [{ version: "2.0.4" }, /cannot downgrade Consul/],
     [{ "gossip.generation": 2 }, /generation 1 with alsoAccepted \[2\]/],
     [{ "gossip.existingKey": Buffer.alloc(32, 1).toString("base64") }, /cannot update consul-1: .*gossip/],
     [{ "certificates.caGeneration": 2 }, /no node trusts CA generation 2 yet/],
@@ -38,6 +38,7 @@ export const guardedChanges: Readonly<Record<"prod" | "dev", readonly (readonly 
     [{ "servers.storage.nfs.server": "nas.example.com", "servers.storage.nfs.path": "/a" }, /add server-volumes to/],
     [{ servers: { platform: "existing", addresses: ["10.99.0.1"] }, backups: undefined }, /add server-volumes to/],
     [{ backups: undefined }, /add snapshot-volume to/],
+    [{ "backups.enabled": false, "backups.bucket": undefined, "backups.rrsa": undefined }, /add snapshot-volume to/],
   ],
 };
 
@@ -95,11 +96,11 @@ const ecsStack: Change = {
   imageRegistry: "registry.example.com/consul",
   imageDigest: `sha256:${"f".repeat(64)}`,
   registryCredentials: { username: "ci", password: "example", server: "registry.example.com" },
-  exportSecrets: false,
+  exportSecrets: true,
   logLevel: "warn",
   raftMultiplier: 2,
   telemetryRetention: "600s",
-  springDiscovery: "heartbeat",
+  springDiscovery: "http-check",
   contentsAllowDeletions: 10,
   gossip: { alsoAccepted: [2], lifetimeDays: 100 },
   certificates: { caAlsoTrusted: [2], caDays: 3000, serverDays: 300, renewDays: 50, warnDays: 20 },
@@ -137,7 +138,7 @@ const ecsStack: Change = {
     hostDataPath: "/var/lib/other",
     leaveOnStop: true,
     reconnectTimeout: "30m",
-    registerMember: false,
+    registerMember: true,
     recursors: ["10.16.0.2"],
     listen: ["127.0.0.1"],
     extraConfig,
@@ -164,7 +165,7 @@ const ecsStack: Change = {
     ipv6: true,
     clusterIp: "172.21.10.54",
   }),
-  machines: { dns: true, leaveOnStop: true, reconnectTimeout: "30m" },
+  machines: { dns: true, registerMember: true, leaveOnStop: true, reconnectTimeout: "30m" },
   apps: [
     {
       name: "other",

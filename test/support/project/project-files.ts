@@ -29,8 +29,10 @@ export function copyStackFiles(target: string, project: string = programDir): vo
   }
 }
 
+const optionalAddOns = ["controller", "injection"] as const;
+
 /** The blocks of consul:agents that deploy more than the agents. */
-export const agentAddOns = ["cache", "controller", "injection"] as const;
+export const agentAddOns = ["cache", ...optionalAddOns] as const;
 
 /** Removes the add-ons from copied stack files. They slow every update, so a test enables the one that it covers. */
 export function removeAddOns(copy: string): void {
@@ -40,7 +42,9 @@ export function removeAddOns(copy: string): void {
     const agents = document.getIn(["config", "consul:agents"]);
     if (!isMap(agents) || !agentAddOns.some((addOn) => agents.has(addOn))) continue;
 
-    for (const addOn of agentAddOns) agents.delete(addOn);
+    // An earlier release may not have this setting, which is required now.
+    if (agents.has("cache")) agents.set("cache", document.createNode({ enabled: false }));
+    for (const addOn of optionalAddOns) agents.delete(addOn);
     agents.commentBefore = undefined;
     writeFileSync(file, document.toString({ lineWidth: 0, flowCollectionPadding: false }));
   }

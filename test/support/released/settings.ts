@@ -1,9 +1,11 @@
 // Finds settings that a release accepts and this checkout rejects, by giving the same input to both parsers.
+// This checkout also gets the settings that it requires.
 import { readFileSync } from "fs";
 import { join } from "path";
 import { parse } from "yaml";
 import { z } from "zod";
 import { parseSettings, SettingsError } from "../../../settings";
+import { addMissingSettings } from "../../../settings/required";
 import { Path, replaceValueAt } from "../../../settings/validation";
 
 type Input = Readonly<Record<string, unknown>>;
@@ -82,7 +84,7 @@ function isAccepted(release: SettingsModule, input: Input): boolean {
 
 function listErrors(input: Input): string[] {
   try {
-    parseSettings(input, undefined, region);
+    parseSettings(addMissingSettings(input), undefined, region);
     return [];
   } catch (error) {
     if (!(error instanceof SettingsError)) throw error;

@@ -97,12 +97,12 @@ export function createMockProviders(
   };
 }
 
-/** Runs the program for the prod stack under mocks. */
+/** Runs the program for the prod stack under mocks. The outputs include the secrets. */
 export async function renderProd(
   config: Readonly<Record<string, string>>,
   providers: MockProviders,
 ): Promise<RenderedStack> {
-  const { resources, outputs } = await runProgram("prod", config, providers);
+  const { resources, outputs } = await runProgram("prod", { ...config, "consul:exportSecrets": "true" }, providers);
 
   const servers = resources
     .filter(({ type }) => type === "alicloud:ecs/instance:Instance")

@@ -7,7 +7,7 @@ import { stackConfig } from "../../../cli/project/stack-file";
 import { findEnglishSource } from "../../../hack/site/translated-pages";
 import { isUserPath } from "../../../hack/user-folders";
 import { ports } from "../../../lib/consul/config/node-config";
-import { pinnedVersion } from "../../../lib/consul/versions/releases";
+import { recommendedVersion } from "../../../lib/consul/versions/releases";
 import { cachePort } from "../../../lib/node-cache/config";
 import { version } from "../../../package.json";
 import { parseSettings } from "../../../settings";
@@ -119,8 +119,8 @@ describe("the manual", () => {
     deepEqual(misplaced, []);
   });
 
-  it("uses the default Consul version in the manifest that users apply unchanged", () => {
-    ok(read("examples/login/orders.yaml").includes(`hashicorp/consul:${pinnedVersion}`));
+  it("uses the recommended Consul version in the manifest that users apply unchanged", () => {
+    ok(read("examples/login/orders.yaml").includes(`hashicorp/consul:${recommendedVersion}`));
   });
 
   it("links only to existing files and headings", () => {

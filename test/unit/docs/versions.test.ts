@@ -21,7 +21,7 @@ describe("docs/reference/versions.md", () => {
 
   const versionsByComponent = {
     Consul: {
-      supported: [oldestSupportedVersion, pinnedVersion, recommendedVersion],
+      supported: [oldestSupportedVersion, recommendedVersion],
       tested: [findVersion("cli/tools/consul/go.mod", "github.com/hashicorp/consul v")],
     },
     Kubernetes: { supported: [], tested: [kubernetes] },

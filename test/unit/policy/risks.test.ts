@@ -12,6 +12,7 @@ import { applyToJson, Change } from "../../support/program/setting-changes";
 const reportedElsewhere = {
   "as a warning of the program": ["gate.skip", "gate.ignoreMissingTokens", "gate.allowDeletion"],
   "as a replaced system disk": ["servers.imageId", "servers.nodes[].imageId"],
+  "as the removal of its block": ["backups.enabled"],
   "in the contents diff": ["contents", "secretKeys", "contentsSecrets", "apps[].contents"],
   "as the name of an entry that is added or removed": [
     ...["servers.nodes[].name", "apps[].name", "logins.namespaces[].namespace", "peers[].name"],
@@ -193,7 +194,7 @@ describe("the risks of a change of settings", () => {
       { "backups.noncurrentDays": 7 },
       ["data: backups.noncurrentDays is lowered from 90 to 7"],
     ],
-    ["prod", {}, { backups: undefined }, ["data: backups is removed"]],
+    ["prod", {}, { backups: { enabled: false } }, ["data: backups is removed"]],
     ["prod", {}, { contentsAllowDeletions: 100 }, ["data: contentsAllowDeletions is added"]],
     [
       "dev",
@@ -223,7 +224,7 @@ describe("the risks of a change of settings", () => {
       { "servers.allowedCidrs.api": ["10.1.0.0/24"] },
       ['security: servers.allowedCidrs.api adds "10.1.0.0/24"', 'access: servers.allowedCidrs.api loses "10.1.0.0/16"'],
     ],
-    ["prod", {}, { exportSecrets: false }, ["access: exportSecrets is turned off"]],
+    ["prod", { exportSecrets: true }, { exportSecrets: undefined }, ["access: exportSecrets is turned off"]],
     ["prod", { apps: [app] }, { "apps.0.kv.read": [] }, ['access: apps[a].kv.read loses "a/"']],
     ["prod", { apps: [{ ...app, kv: { read: ["a/b/"] } }] }, { apps: [app] }, ['security: apps[a].kv.read adds "a/"']],
     [

@@ -15,9 +15,10 @@ const machinesOnly = { agents: undefined, cluster: undefined, machines: {} };
 /** Returns valid settings, with overrides for the `servers` block and for the top level. */
 const createSettings = (serverOverrides: Block = {}, overrides: Block = {}): Block => ({
   environment: "prod",
+  version: "2.1.1",
   cluster: { context: "prod" },
   servers: { platform: "existing", addresses: ["10.16.190.28", "10.16.190.29", "10.16.190.30"], ...serverOverrides },
-  agents: {},
+  agents: { cache: { enabled: false } },
   ...overrides,
 });
 

@@ -1,6 +1,7 @@
 import * as pulumi from "@pulumi/pulumi";
 import { deepEqual, equal, match, ok, throws } from "assert/strict";
 import { loadSettings, parseSettings, Settings, SettingsError } from "../../../settings";
+import { addMissingSettings } from "../../../settings/required";
 
 type Block = Record<string, unknown>;
 
@@ -25,6 +26,7 @@ const createNode = (n: number) => ({
 /** Returns minimal valid settings: three ECS servers, and agents on Kubernetes. */
 const createInput = (): Input => ({
   environment: "prod",
+  version: "2.1.1",
   cluster: { ackClusterId: "c1" },
   servers: {
     platform: "ecs",
@@ -33,7 +35,7 @@ const createInput = (): Input => ({
     nodes: [createNode(1), createNode(2), createNode(3)],
     allowedCidrs: { nodes: ["10.16.0.0/16"] },
   },
-  agents: {},
+  agents: { cache: { enabled: false } },
 });
 
 const createRrsa = (clusterId: string) => ({
@@ -65,7 +67,7 @@ function listErrors(change: Change, region?: string): string[] {
   change(input);
 
   try {
-    parseSettings(input, undefined, region);
+    parseSettings(addMissingSettings(input), undefined, region);
     return [];
   } catch (error) {
     if (!(error instanceof SettingsError)) throw error;
@@ -172,7 +174,7 @@ describe("parseSettings", () => {
     itRejects(
       "agents without servers",
       (s: Block) => delete s.servers,
-      /consul:agents: \{\} - requires consul:servers or consul:serversStack/,
+      /consul:agents: \{.*\} - requires consul:servers or consul:serversStack/,
     );
     itRejects(
       "serversStack without agents",
@@ -832,7 +834,7 @@ describe("parseSettings", () => {
     );
     itRejects(
       "a certificate that outlives its CA",
-      (s) => (s.certificates = { caDays: 364 }),
+      (s) => (s.certificates = { caDays: 364, serverDays: 365 }),
       /consul:certificates\.serverDays: 365 - must not exceed certificates\.caDays \(364\): a certificate cannot outlive its CA/,
     );
     itRejects(
@@ -1019,11 +1021,7 @@ describe("parseSettings", () => {
       const { renewDays, serverDays, caGeneration } = parseSettings(createInput()).certificates;
 
       ok(serverDays > renewDays);
-      assertInvalid(
-        (s) => (s.certificates = { serverDays: renewDays }),
-        new RegExp(`renewDays: ${renewDays} - must be less than`),
-      );
-      assertValid((s) => (s.certificates = { serverDays: renewDays + 1 }));
+      assertInvalid((s) => (s.certificates = { serverDays: renewDays, renewDays }), /renewDays: .* must be less than/);
       assertValid((s) => (s.certificates = { serverDays: 3, renewDays: 2 }));
       assertInvalid((s) => (s.certificates = { caAlsoTrusted: [caGeneration] }), /caAlsoTrusted/);
     });

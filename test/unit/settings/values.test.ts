@@ -1,5 +1,6 @@
 import { deepEqual, equal, match } from "assert/strict";
 import { parseSettings } from "../../../settings";
+import { addMissingSettings } from "../../../settings/required";
 import { getSettingsErrors } from "../../support/program/settings-errors";
 
 type Block = Record<string, unknown>;
@@ -32,7 +33,7 @@ describe("Kubernetes quantities", () => {
     const input = createSettings({ resources: { requests: { [resource]: value }, limits: { memory: "100Gi" } } });
     if (getSettingsErrors(input) !== "") return undefined;
 
-    const { agents } = parseSettings(input);
+    const { agents } = parseSettings(addMissingSettings(input));
     return agents?.platform === "kubernetes" ? agents.resources.requests[resource] : undefined;
   }
 

@@ -96,7 +96,7 @@ describe("listDueItems", () => {
   const settings = (change: object = {}): Settings => parseSettings({ ...readRawSettings("prod"), ...change });
   const deployed = (expiry: Partial<Expiry> = {}, consulVersion = settings().version): MaintenanceOutputs => ({
     consulVersion,
-    expiry: { ca: inDays(3000), serverCertificate: inDays(200), gossipKey: inDays(200), ...expiry },
+    expiry: { ca: inDays(3000), serverCertificate: inDays(900), gossipKey: inDays(200), ...expiry },
   });
   const listDue = (change: object = {}, expiry: Partial<Expiry> = {}, version?: string) =>
     listDueItems(settings(change), deployed(expiry, version), now).map(
@@ -106,8 +106,8 @@ describe("listDueItems", () => {
   it("is empty for an up-to-date stack", () => deepEqual(listDue(), []));
 
   it("lists a server certificate from the day on which `up` would renew it", () => {
-    deepEqual(listDue({}, { serverCertificate: inDays(60.5) }), []);
-    match(listDue({}, { serverCertificate: inDays(60) }).join(), /^up: a server certificate expires on 2027-01-30T/);
+    deepEqual(listDue({}, { serverCertificate: inDays(365.5) }), []);
+    match(listDue({}, { serverCertificate: inDays(365) }).join(), /^up: a server certificate expires on 2027-12-01T/);
     match(listDue({ certificates: { renewDays: 100 } }, { serverCertificate: inDays(99) }).join(), /^up: /);
   });
 
@@ -136,10 +136,10 @@ describe("listDueItems", () => {
 
   it("lists the CA for an operator before a server certificate would outlive it", () => {
     match(
-      listDue({}, { ca: inDays(364) }).join(),
+      listDue({}, { ca: inDays(1094) }).join(),
       /^person: .*certificates: \{ caGeneration: 1, caAlsoTrusted: \[2\] \}/,
     );
-    deepEqual(listDue({}, { ca: inDays(366) }), []);
+    deepEqual(listDue({}, { ca: inDays(1096) }), []);
     const inProgress = listDue({ certificates: { caGeneration: 1, caAlsoTrusted: [2] } }).join();
     match(inProgress, /^person: a CA rotation is in progress: .*caGeneration: 2, caAlsoTrusted: \[1\]/);
   });
@@ -162,7 +162,12 @@ describe("listDueItems", () => {
     this.timeout("1m");
     const directory = createTempDir();
     let clock = at("2026-11-29T12:00:00Z");
-    const config = { ...stackConfig("local"), ...loopbackConfig("127.58.0") };
+    const certificates = { serverDays: 365, renewDays: 60 };
+    const config = {
+      ...stackConfig("local"),
+      ...loopbackConfig("127.58.0"),
+      "consul:certificates": JSON.stringify(certificates),
+    };
     /** Simulates `pulumi up`, in which the tls provider renews certificates that are due. */
     const up = async (): Promise<MaintenanceOutputs> => {
       const providers = new LocalProviders(join(directory, "state.json"), () => clock);
@@ -170,7 +175,7 @@ describe("listDueItems", () => {
       providers.save();
       return { expiry: outputs.expiry?.value as Expiry, consulVersion: String(outputs.consulVersion?.value) };
     };
-    const local = parseSettings({ ...readRawSettings("local"), maintenance: {} });
+    const local = parseSettings({ ...readRawSettings("local"), certificates, maintenance: {} });
     let state = await up();
     const firstExpiry = state.expiry.serverCertificate;
     const updateTimes: string[] = [];

@@ -69,11 +69,13 @@ describe("the mirror command", function () {
     return `${await listen(server)}/consul`;
   }
 
-  const run = (options: Parameters<typeof mirror>[0]) => mirror(options, (line) => messages.push(line), publisher.key);
+  const run = (options: Parameters<typeof mirror>[0]) =>
+    mirror({ version, ...options }, (line) => messages.push(line), publisher.key);
 
   it("copies a signed release to a directory, and returns the settings that use it", async () => {
     const to = join(directory, "new", "consul");
     deepEqual(await run({ to, from: await serveRelease() }), [
+      `consul:version: ${version}`,
       "consul:downloadMirror: https://<where you serve that directory>",
       `consul:downloadSha256: ${sum}`,
     ]);
@@ -209,6 +211,7 @@ describe("the mirror command", function () {
 
     it("uploads the archive, checksums and signature, and returns the internal endpoint", async () => {
       deepEqual(await toBucket(), [
+        `consul:version: ${version}`,
         "consul:downloadMirror: https://example-mirror.oss-cn-hangzhou-internal.aliyuncs.com/consul",
         `consul:downloadSha256: ${sum}`,
       ]);
@@ -306,18 +309,16 @@ describe("the mirror command", function () {
 
         writeFileSync(getFile(), "config:\n  consul:environment: dev\n  consul:serversStack: acme/consul/servers\n");
         set(["cluster"], { context: "ack" });
-        set(["agents"], {});
-        deepEqual((await runOnStack(destinations)).match(/(?<=^ {2}set )\S+/gm), [
-          "version",
-          "imageRegistry",
-          "imageDigest",
-        ]);
+        set(["version"], version);
+        set(["agents"], { cache: { enabled: false } });
+        deepEqual((await runOnStack(destinations)).match(/(?<=^ {2}set )\S+/gm), ["imageRegistry", "imageDigest"]);
       });
 
       it("copies the release for VM agents, also without ECS servers", async () => {
         writeFileSync(getFile(), "config:\n  consul:environment: dev\n  consul:serversStack: acme/consul/servers\n");
         set(["cluster"], { context: "ack" });
-        set(["agents"], {});
+        set(["version"], version);
+        set(["agents"], { cache: { enabled: false } });
         set(["machines"], {});
 
         await runOnStack({ to: destinations.to, region: "cn-hangzhou" });
@@ -401,6 +402,7 @@ describe("the mirror command", function () {
         /expected a versioned image/,
       ],
       [{}, /^Error: nothing to copy\. Pass --to, --image or both$/],
+      [{ image: "127.0.0.1:1/ops", version: undefined }, /^Error: pass --version with the stack's consul:version/],
       [{ to: "oss://a_b" }, /^Error: --to oss:\/\/a_b: expected a bucket such as/],
       [{ to: "oss://a-mirror" }, /^Error: --region is required for oss:\/\/a-mirror/],
       [{ to: directory, version: "1.22.4" }, /^Error: --version 1\.22\.4: Consul 1\.22\.4 was withdrawn by HashiCorp/],

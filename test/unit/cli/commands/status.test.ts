@@ -615,7 +615,7 @@ describe("evaluating the status of a deployment", () => {
     const fresh = { ...stack, outputs: { ...stack.outputs, caCertificate: await createCa(1, 0.5) } };
     deepEqual(evaluateHealth(fresh, noSnapshots, now).status.problems, []);
 
-    const withoutBackups = withSettings((config) => delete config["consul:backups"]);
+    const withoutBackups = withSettings((config) => (config["consul:backups"] = '{"enabled":false}'));
     const status = evaluateHealth(withoutBackups, noSnapshots, now).status;
     deepEqual([status.problems, status.snapshots], [[], undefined]);
   });
@@ -623,7 +623,7 @@ describe("evaluating the status of a deployment", () => {
   it("gives no ECS hints if the servers are pods", () => {
     const pods = withSettings((config) => {
       config["consul:servers"] = JSON.stringify({ platform: "kubernetes" });
-      delete config["consul:backups"];
+      config["consul:backups"] = '{"enabled":false}';
       delete config["consul:peers"];
     });
     const unresponsive = buildResults({

@@ -47,8 +47,15 @@ function describeCommand(instanceIds: readonly string[], command: Command): stri
   if (summary.startsWith("remote/instance/grow.sh")) return `${summary} on ${servers}`;
   if (summary.startsWith("remote/instance/apply.sh")) return `${summary.split(" ")[2] ?? ""} ${servers}`;
   if (summary.startsWith("remote/diagnostics/unused-version.sh")) return "check version";
+  if (summary.startsWith("snapshots/cluster.sh")) return "find leader";
+  if (summary.startsWith("snapshots/files.sh save")) return "snapshot";
   if (summary === "remote/consul/keyring.sh use") return "use key";
   return summary.includes("acl.sh") ? "remove old secrets" : "?";
+}
+
+/** The snapshot before an upgrade takes time, so the quorum gate runs before and after it. */
+function snapshotSteps(gate: string): string[] {
+  return [gate, "probe consul-1 consul-2 consul-3", "find leader", "snapshot", gate];
 }
 
 /** A fake cloud that records the commands that it receives, and into which tests can inject faults. */
@@ -354,7 +361,11 @@ describe("EcsRollout", () => {
 
       cloud.clearLog();
       await update(createRollout(newerVersion), "consul-2");
-      deepEqual(cloud.log, ["probe consul-1 consul-3", "install 1.22.5 on consul-2", ...restartSteps("consul-2")]);
+      deepEqual(cloud.log, [
+        ...snapshotSteps("probe consul-1 consul-3"),
+        "install 1.22.5 on consul-2",
+        ...restartSteps("consul-2"),
+      ]);
     });
 
     it("reloads without a quorum check if no restart is needed", async () => {
@@ -557,7 +568,7 @@ describe("EcsRollout", () => {
         update(createRollout(newerVersion), "consul-1"),
         /^Error: failed to update consul-1 \(i-consul-1\): .*cannot fetch https:\/\/m\. Fix this and run `pulumi up` again/,
       );
-      deepEqual(cloud.log, ["probe consul-2 consul-3", "install 1.22.5 on consul-1"]);
+      deepEqual(cloud.log, [...snapshotSteps("probe consul-2 consul-3"), "install 1.22.5 on consul-1"]);
     });
 
     it("reports an invalid configuration", async () => {

@@ -69,7 +69,12 @@ describe("TLS to an API server", () => {
 
   it("is not taken for a network problem by doctor", async () => {
     await serveCertificate("127.0.0.2");
-    const input = { environment: "dev", cluster: { context: "test" }, servers: { platform: "kubernetes" } };
+    const input = {
+      environment: "dev",
+      version: "2.1.1",
+      cluster: { context: "test" },
+      servers: { platform: "kubernetes" },
+    };
     const settings = parseSettings(input, () => true);
     const [check] = await checkKubernetes({ settings, resources: [] }, getAccess(getUrl()));
 

@@ -2,8 +2,6 @@ import { deepEqual, equal, match, ok } from "assert/strict";
 import { createDoctorCommand } from "../../../../../cli/commands/doctor/command";
 import { checkIds } from "../../../../../cli/commands/doctor/doctor";
 import { DoctorResult } from "../../../../../cli/commands/doctor/report";
-import { listVersionWarnings } from "../../../../../lib/consul/versions/advisories";
-import { pinnedVersion } from "../../../../../lib/consul/versions/releases";
 import { createAccount } from "../../../../support/alicloud/account";
 import { useFakeAlicloud } from "../../../../support/alicloud/hooks";
 import { usePublicSites } from "../../../../support/fakes/public-sites";
@@ -43,7 +41,7 @@ describe("the doctor command", function () {
     const [, warnings] =
       /\nprod: \d+ ok, \d+ failed, (\d+) with warnings, \d+ unknown\. Fix the failures/.exec(stdout) ?? [];
     match(stdout, /^warn\w* +settings +consul:imageRegistry .* has no login$/m);
-    equal(Number(warnings), listVersionWarnings(pinnedVersion).length + 1);
+    equal(Number(warnings), 1);
   });
 
   it("prints one row for all checks that need the credentials, but keeps each in the JSON", async () => {

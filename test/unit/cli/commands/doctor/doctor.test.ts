@@ -21,6 +21,7 @@ import {
   renderStackFile,
   StackSettings,
 } from "../../../../support/alicloud/stack";
+import { addMissingSettings } from "../../../../../settings/required";
 import { FakeBucket } from "../../../../support/fakes/bucket";
 import { privateRegistry, usePublicSites } from "../../../../support/fakes/public-sites";
 import { readProjectFile } from "../../../../support/project/project-files";
@@ -47,7 +48,10 @@ describe("doctor", function () {
   });
 
   async function doctor(stackSettings: Record<string, unknown> = settings): Promise<DoctorResult> {
-    writeFileSync(join(directory, "Pulumi.trial.yaml"), renderStackFile(account.region, stackSettings));
+    writeFileSync(
+      join(directory, "Pulumi.trial.yaml"),
+      renderStackFile(account.region, addMissingSettings(stackSettings)),
+    );
     const report = await runDoctor("trial", await readTarget("trial", undefined, directory), {
       skip: kubernetesCheckIds,
     });

@@ -9,6 +9,7 @@ import { toReport } from "../../../../../cli/commands/doctor/report";
 import type { PlannedStack } from "../../../../../cli/commands/doctor/target";
 import { getExitCode } from "../../../../../cli/report/define-report";
 import { parseSettings } from "../../../../../settings";
+import { addMissingSettings } from "../../../../../settings/required";
 import { createHealthyAccount, createStackSettings, renderStackFile } from "../../../../support/alicloud/stack";
 import { buildAckNode } from "../../../../support/fixtures/nodes";
 import { useTempDirPerTest } from "../../../../support/runner/temp-dir";
@@ -37,7 +38,7 @@ describe("doctor, for a stack with ECS servers and agents", () => {
       clusters: [{ name: "ack", cluster: { server, "insecure-skip-tls-verify": true } }],
     });
     const input = { ...createStackSettings(createHealthyAccount()), cluster: { kubeconfig }, agents: {}, ...overrides };
-    const settings = parseSettings(input, () => true);
+    const settings = parseSettings(addMissingSettings(input), () => true);
 
     const target = { settings, unusable, directory, cloud: undefined, findings: [], secrets: [] };
     const report = await runDoctor("trial", target, { skip: checkIds.filter((other) => other !== id) });

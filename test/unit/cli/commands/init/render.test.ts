@@ -19,7 +19,6 @@ describe("renderStackFile", () => {
         "consul:environment": "dev",
         "consul:version": "2.1.1",
         "consul:serversStack": serversStack,
-        "consul:exportSecrets": false,
         "consul:cluster": new Map([["context", context]]),
         "consul:agents": new Map(["cache", "controller"].map((name) => [name, new Map([["enabled", true]])])),
         "consul:springDiscovery": "heartbeat",

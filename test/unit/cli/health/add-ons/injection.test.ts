@@ -20,9 +20,11 @@ describe("the admission policies, in a cluster without their API", () => {
     });
     const settings = parseSettings({
       environment: "dev",
+      version: "2.1.1",
+      springDiscovery: "none",
       serversStack: "organization/consul/servers",
       cluster: { context: "test" },
-      agents: { platform: "kubernetes", ...agents },
+      agents: { platform: "kubernetes", cache: { enabled: false }, ...agents },
       apps: [{ name: "orders", namespace: "shop" }],
     });
     return queryPolicies({ settings, kubernetes: () => Promise.resolve({ kubeconfig, namespace: "consul" }) });

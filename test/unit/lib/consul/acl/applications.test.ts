@@ -101,8 +101,10 @@ describe("buildGrantObjects", () => {
 
 const prodSettings = {
   environment: "prod",
+  version: "2.1.1",
+  springDiscovery: "none",
   cluster: { context: "prod" },
-  agents: {},
+  agents: { cache: { enabled: false } },
   servers: {
     platform: "ecs",
     vpcId: "vpc-1",
@@ -140,7 +142,14 @@ describe("settings for applications, backups and monitoring", () => {
       tokenGeneration: 1,
       revokeOldToken: false,
     });
-    deepEqual(backups, { everyHours: 6, keep: 28, prefix: "consul/", bucketDays: 90, volumeSize: "20Gi" });
+    deepEqual(backups, {
+      enabled: true,
+      everyHours: 6,
+      keep: 28,
+      prefix: "consul/",
+      bucketDays: 90,
+      volumeSize: "20Gi",
+    });
     deepEqual(monitoring, { scrape: true, rules: true, dashboard: true, labels: {} });
     equal(parseSettings(prodSettings).apps, undefined, "unlike an empty list, an unset list deploys nothing");
   });

@@ -98,7 +98,8 @@ const prodSettings = {
   environment: "prod",
   version: pinnedVersion,
   cluster: { context: "prod" },
-  agents: {},
+  agents: { cache: { enabled: false } },
+  springDiscovery: "none",
   servers: {
     platform: "ecs",
     vpcId: "vpc-1",
@@ -136,7 +137,7 @@ describe("login settings", () => {
   });
 
   it("do not require the API server address if the servers run on Kubernetes", () => {
-    deepEqual(getValidationErrors({ namespaces: [shop] }, { servers: { platform: "kubernetes" } }), []);
+    deepEqual(getValidationErrors({ namespaces: [shop] }, { servers: { platform: "kubernetes" }, backups: {} }), []);
   });
 
   it("accept an entry for a whole namespace alongside entries for its service accounts", () => {
