@@ -10,7 +10,6 @@ describe("the guards that query Kubernetes", function () {
   this.timeout(900_000);
   const stack = useGuardedStack();
 
-  // The first part starts with an earlier release.
   describeNamespaceGuard(stack);
   describeTokenGuard(stack);
   describeCacheGuard(stack);

@@ -200,7 +200,7 @@ describe("server, on a local cluster under write load", function () {
         await expectSuccess(...args);
       });
 
-      equal((await listVoters())[1]?.Address, `${prefix}.33:8300`);
+      equal((await listVoters()).find(({ Node }) => Node === "consul-3")?.Address, `${prefix}.33:8300`);
       equal(readFileSync(prod.project.stackFile, "utf8"), stackFile.replace(`${prefix}.13`, `"${prefix}.33"`));
     });
   });
