@@ -146,7 +146,8 @@ function checkVersion(stack: pulumi.StackReference, stackName: string, version: 
     throw getSharedError(
       stack,
       `stack ${stackName} has no output "outputsVersion". Check that it is a Consul stack and that it has been ` +
-        `deployed with \`pulumi up\`. To deploy it, run \`pulumi up -s ${stackName}\` in its project`,
+        `deployed with \`pulumi up\`. To deploy it, run \`pulumi up -s ${stackName}\` in its project. ` +
+        formatExportHint("apps"),
     );
   }
 
@@ -170,7 +171,9 @@ function checkValue(stack: pulumi.StackReference, stackName: string, field: Outp
   }
 
   if (value === undefined) {
-    const message = `stack ${stackName} has no output "${field}". Run \`pulumi up\` on that stack with this release`;
+    const message =
+      `stack ${stackName} has no output "${field}". Run \`pulumi up\` on that stack with this release. ` +
+      formatExportHint(field);
     throw getSharedError(stack, message, "missing output");
   }
 
@@ -179,6 +182,14 @@ function checkValue(stack: pulumi.StackReference, stackName: string, field: Outp
   if (isSecret[field] && field !== "appTokens" && isObject) {
     throw getSharedError(stack, formatDecryptionError(field, `stack ${stackName}`), "decryption");
   }
+}
+
+/** The properties of a component are not outputs of its stack. */
+function formatExportHint(field: OutputName): string {
+  return (
+    "If its program creates a ConsulCluster, first export outputsVersion and each property that you read, " +
+    `as in \`export const { outputsVersion, ${field} } = cluster\``
+  );
 }
 
 function formatDecryptionError(field: OutputName, stack: string): string {
@@ -225,7 +236,8 @@ function findApp(consul: ConsulOutputs, apps: Readonly<Record<string, AppAccess>
   throw getSharedError(
     consul,
     `the Consul stack has no token for application "${name}" (available: ${available}). ` +
-      "Add it to consul:apps in that stack",
+      "Add it to consul:apps in that stack, which needs the namespace to exist. So if this program declares that " +
+      "Namespace, replace the resource with a NamespacePatch, and create the namespace with kubectl",
   );
 }
 

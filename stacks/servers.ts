@@ -14,7 +14,7 @@ import { ports, ServerConfig } from "../lib/consul/config/node-config";
 import { getLocalLayout } from "../lib/consul/config/local-layout";
 import { getRpcVerification } from "../lib/consul/migration/compatibility";
 import { listServerDnsNames, listServerPods } from "../lib/pod/pod";
-import { isNewer } from "../lib/consul/versions/releases";
+import { isNewer, supportsPolicyBinding } from "../lib/consul/versions/releases";
 import { getTrustName } from "../lib/update/resource-names";
 import { createAgentTransport } from "../lib/kubernetes/pod-transport";
 import { createServerSend } from "../lib/transport/server-requests";
@@ -57,7 +57,7 @@ export function createServers(stack: Stack): Servers {
 
 /** Refers to the servers of the stack in consul:serversStack. */
 function useServersStack({ settings, scope }: Stack): Omit<Servers, "transport" | "retire"> {
-  const { serversStack, version } = settings;
+  const { serversStack, version, logins } = settings;
   if (serversStack === undefined) throw new Error("either consul:servers or consul:serversStack must be set");
 
   const { outputs, consulVersion } = readServersStack(serversStack, scope);
@@ -74,6 +74,12 @@ function useServersStack({ settings, scope }: Stack): Omit<Servers, "transport" 
       }
 
       checkServerVersion(serversStack, serverVersion, version);
+      // If the agents are newer, that check holds the update until the servers are too.
+      if (logins?.namespaces.length && ![serverVersion, version].some(supportsPolicyBinding)) {
+        throw createRunError(
+          `consul:logins requires Consul 1.18.0 or later, but the servers of ${serversStack} run ${serverVersion}. Upgrade them first`,
+        );
+      }
 
       const groupId = getNodeSecurityGroupId(settings);
       if (groupId === undefined) return [];

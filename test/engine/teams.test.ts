@@ -1,6 +1,7 @@
 // The API server is real. The instances and the Kubernetes provider are fakes.
 import { CoreV1Api } from "@kubernetes/client-node";
 import { deepEqual, doesNotMatch, equal, match, ok } from "assert/strict";
+import { recommendedVersion } from "../../lib/consul/versions/releases";
 import { connectToApi } from "../../lib/kubernetes/api";
 import { readSecret } from "../../lib/kubernetes/secret-users";
 import { getName } from "../../lib/update/cluster-state";
@@ -15,7 +16,7 @@ const apps = [
 ];
 
 /** The policy pack requires protection in a stack with this name. */
-const settings = { environment: "prod", apps };
+const settings = { environment: "prod", version: "1.22.7", apps };
 
 const workloads = [
   { name: "shop-cart", namespace: "shop", secret: "shop-consul-token" },
@@ -87,6 +88,13 @@ describe("a stack with several teams", function () {
     const comment = await run(0, "preview", "prod-servers", "--live");
     match(comment, /`consul:apps` adds, in the namespace pay: pay\./);
     doesNotMatch(comment, /does not exist/);
+  });
+
+  it("names both versions in the comment on an upgrade", async () => {
+    stack.configure({ ...settings, version: recommendedVersion });
+
+    const comment = await run(0, "preview", "prod-servers", "--live");
+    ok(comment.includes(`its version will change from ${settings.version} to ${recommendedVersion}`), comment);
   });
 
   it("rotates all tokens with one command, and waits only for the application outside Kubernetes", async () => {

@@ -148,3 +148,19 @@ describe("applications outside Kubernetes", () => {
     );
   });
 });
+
+describe("an application stack that cannot read its application", () => {
+  const runConsumer = (outputs: Record<string, unknown>) =>
+    runProgram("prod", {}, new FixtureProviders(outputs), () => ({
+      access: appAccess(consulOutputs(new pulumi.StackReference("organization/consul/prod")), "orders"),
+    }));
+
+  it("is told what a program with a ConsulCluster has to export", async () => {
+    for (const outputs of [{ retryJoin: [] }, { apps: {} }, { outputsVersion: 1 }]) {
+      await rejects(runConsumer(outputs), /ConsulCluster, .* `export const { outputsVersion, apps } = cluster`/);
+    }
+  });
+
+  it("is told not to create its namespace", () =>
+    rejects(runConsumer({ outputsVersion: 1, apps: {} }), /Add it to consul:apps .* with a NamespacePatch/));
+});

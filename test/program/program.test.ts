@@ -431,6 +431,13 @@ describe("an agents-only stack", () => {
     });
   }
 
+  it("rejects logins if the servers of the other stack are too old for them", async () => {
+    const providers = new FixtureProviders({ ...prodServersOutputs, consulVersion: "1.17.3" });
+    const edit = (config: Record<string, string>) => (config["consul:version"] = "1.17.3");
+
+    await rejects(runFixture("prod-agents", edit, providers), /consul:logins requires Consul 1\.18\.0 .* run 1\.17\.3/);
+  });
+
   it("does not disturb the next run in this process when it fails", async () => {
     const outputs = { ...prodServersOutputs, gossipKey: undefined };
     await rejects(runFixture("prod-agents", undefined, new FixtureProviders(outputs)));

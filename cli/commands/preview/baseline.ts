@@ -1,6 +1,7 @@
 // What the check compares a branch with, besides the resources: the commit, the settings and the warnings of the last update.
 
 import { findMissingCommit, MissingCommit } from "../../../policy/commit";
+import type { Review } from "../../../policy/report";
 import { listRisks, Risk } from "../../../policy/risks";
 import type { PlainSettings } from "../../../settings";
 import { readDeployedSettings, readSettings } from "../../../settings/load";
@@ -13,6 +14,7 @@ export interface Baseline {
   readonly missingCommit: MissingCommit | undefined;
   readonly deployedWarnings: readonly string[];
   readonly risks: readonly Risk[] | "unknown";
+  readonly upgrade: Review["upgrade"];
   /** The credentials in the deployed settings and in the branch's. */
   readonly secrets: readonly string[];
 }
@@ -25,6 +27,7 @@ export async function compareWithLastUpdate(job: Job, stack: string): Promise<Ba
   const history = await query(...listHistoryArgs(stack), "--show-secrets");
   const config = await readConfigValues(stack, options).catch(() => undefined);
   const warnings = await query("stack", "output", "warnings", "--json", "--stack", stack);
+  const version = await query("stack", "output", "consulVersion", "--json", "--stack", stack);
 
   const updates = Array.isArray(history) ? listSinceDestroy(parseUpdates(history)) : [];
   const deployedConfig = findLastDeployment(updates)?.config;
@@ -38,8 +41,13 @@ export async function compareWithLastUpdate(job: Job, stack: string): Promise<Ba
     missingCommit: commit === undefined ? undefined : findMissingCommit(job.directory, commit),
     deployedWarnings: Array.isArray(warnings) ? warnings.map(String) : [],
     risks: deployed && proposed ? listRisks(deployed, proposed, isSecret) : "unknown",
+    upgrade: findUpgrade(version, proposed?.version),
     secrets: [deployed, proposed].flatMap((settings) => (settings ? listSecretSettings(settings) : [])),
   };
+}
+
+function findUpgrade(from: unknown, to: string | undefined): Baseline["upgrade"] {
+  return typeof from === "string" && to !== undefined && from !== to ? { from, to } : undefined;
 }
 
 function listSinceDestroy(updates: readonly Update[]): readonly Update[] {

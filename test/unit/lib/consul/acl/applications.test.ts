@@ -188,6 +188,11 @@ describe("settings for applications, backups and monitoring", () => {
       /logins\.apiServer: .*must be the URL/,
     ],
     [
+      "an API server that ECS servers cannot resolve",
+      { logins: { apiServer: "https://kubernetes.default.svc", namespaces: [] } },
+      /logins\.apiServer: .*resolves only inside Kubernetes/,
+    ],
+    [
       "a wildcard for all keys",
       { apps: [{ ...app, kv: { read: ["*"] } }] },
       /kv\.read\[0\]: "\*" - must be a KV prefix/,
