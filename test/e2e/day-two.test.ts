@@ -14,6 +14,7 @@ import { appNamespace, createAppNamespace } from "../support/e2e/workload";
 import { deployWriter, expectNoLostWrites, listAcknowledged, waitForWrite, writerApp } from "../support/e2e/write-load";
 import { saveOtherCluster } from "../support/local/snapshot-cluster";
 import { createTempDir } from "../support/runner/temp-dir";
+import { readStoredOutput } from "../support/engine/credentials";
 
 // Runs the day-two commands against servers in pods, under write load. The tests share one deployment, but each can
 // also run alone.
@@ -47,8 +48,7 @@ describe("day-two commands, with servers in Kubernetes", function () {
     kubectl("exec", pod, "-c", "consul", "--", "sh", "-c", script);
   const consul = async (args: string) =>
     (await eventually(`consul ${args} fails`, () => inServer(`consul ${args}`))).trim();
-  const readOutput = async (name: string) =>
-    (await stacks.pulumi(`stack output ${name} --show-secrets -s dev 2>/dev/null`)).trim();
+  const readOutput = (name: string) => readStoredOutput((args) => stacks.pulumi(args), name, "dev");
 
   const listLoadKeys = async () => (await consul("kv get -keys -separator= load/")).split("\n");
   const underWriteLoad = (work: () => Promise<unknown>) => expectNoLostWrites(cluster, listLoadKeys, work);

@@ -65,12 +65,10 @@ describe("the dev stack, with servers and agents in one Kubernetes cluster", fun
     it(`exposes no secret in the arguments, environment or log of ${pod}`, async () => {
       const log = await cluster.kubectl.run(["logs", "-n", consulNamespace, pod, "-c", "consul"]);
       const visible = log + (await dev.exec(pod, "cat", "/proc/1/cmdline", "/proc/1/environ"));
-      const output = await stacks.pulumi("stack output -s dev --json --show-secrets 2>/dev/null");
-      const outputs = JSON.parse(output) as Record<string, string>;
 
       assert.match(visible, /-config-dir=\/consul\/secrets/);
       for (const name of ["gossipKey", "agentToken", "managementToken"]) {
-        assert.ok(!visible.includes(outputs[name] ?? ""), name);
+        assert.ok(!visible.includes(await dev.readOutput(name)), name);
       }
     });
   }

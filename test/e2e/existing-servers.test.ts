@@ -223,8 +223,10 @@ describe("the stack file that adopt writes for existing servers", function () {
       }
 
       const stack = `existing-${serverCount}`;
+      const written = fillIn(join(manual.directory, stay.file));
       await stacks.create(stack, {
-        ...fillIn(join(manual.directory, stay.file)),
+        ...written,
+        "consul:agents": { ...(written["consul:agents"] as object), registerMember: true },
         "consul:imageRegistry": imageRegistry,
         "consul:contents": scenario.token === "agentToken" ? undefined : "contents",
       });

@@ -11,6 +11,7 @@ import { images } from "../support/e2e/images";
 import { buildServersConfig } from "../support/e2e/two-stacks";
 import { deployWriter, waitForWrite, writerApp } from "../support/e2e/write-load";
 import { eventually } from "../support/harness/health";
+import { readStoredOutput } from "../support/engine/credentials";
 
 // Servers in Kubernetes, from the import of a legacy cluster's keys to their migration to ECS. The tests run in order.
 
@@ -201,9 +202,7 @@ describe("servers in pods", () => {
       });
 
       await waitForWrite(cluster);
-      const token = (
-        await stacks.pulumi("stack output managementToken --show-secrets -s dev-servers 2>/dev/null")
-      ).trim();
+      const token = await readStoredOutput((args) => stacks.pulumi(args), "managementToken", "dev-servers");
       match(await inAgent(token, "kv get text"), /^two lines/);
       match(await inAgent(token, "catalog services"), /^orders$/m);
       await eventually("the old servers are in the catalog", async () =>

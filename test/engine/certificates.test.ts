@@ -149,12 +149,12 @@ describe("certificates in prod", function () {
 
       it(`are renewed only on the servers where they are due or have expired${suffix}`, async () => {
         // The margins are less than the dates' offset from UTC.
-        await setDaysLeft(project, /consul-1-cert$/, 60.2);
-        await setDaysLeft(project, /consul-2-cert$/, 59.8);
+        await setDaysLeft(project, /consul-1-cert$/, 365.2);
+        await setDaysLeft(project, /consul-2-cert$/, 364.8);
         await setDaysLeft(project, /consul-3-cert$/, -1);
 
         deepEqual(await update(flags), ["consul-2-cert", "consul-3-cert"]);
-        match(await project.expectSuccess("pulumi stack output daysLeft"), /"serverCertificate":60\b/);
+        match(await project.expectSuccess("pulumi stack output daysLeft"), /"serverCertificate":365\b/);
       });
 
       it(`are reissued without a restart if the CA has expired${suffix}`, async () => {
@@ -213,7 +213,12 @@ describe("certificates in prod", function () {
 
     it("are still reissued", async () => {
       const { config } = parse(readFileSync(project.stackFile, "utf8")) as { config: Record<string, unknown> };
-      const args = { environment: "prod", datacenter: config["consul:datacenter"], servers: config["consul:servers"] };
+      const args = {
+        environment: "prod",
+        version: config["consul:version"],
+        datacenter: config["consul:datacenter"],
+        servers: config["consul:servers"],
+      };
       project.writeProgram(`new ConsulCluster("consul", ${JSON.stringify(args)}, { protect: true }, transports);`);
       await project.expectSuccess(project.up);
       await setDaysLeft(project, /-ca-1$/, -1);

@@ -15,6 +15,7 @@ import { Kube, startKubeOrSkip } from "../support/system/kube";
 import { buildZonalVolumes, monitoringCrds } from "../support/system/kube-objects";
 import { itInFullRun } from "../support/runner/scope";
 import { findToolOrSkip } from "../support/runner/tools";
+import { readStoredOutput } from "../support/engine/credentials";
 
 // Deploys stacks with Pulumi's Kubernetes provider to a real API server with its controllers. kwok simulates the
 // kubelets, so no container runs: these tests cover what Pulumi does to the cluster and to its state.
@@ -94,7 +95,7 @@ function testRefreshAndChange(components: readonly string[]): void {
   it("stores no secret in plain text after a refresh", async () => {
     const state = await project.expectSuccess("pulumi stack export");
     const encoded = await kubectl("get secrets --all-namespaces -o jsonpath={.items[*].data.*}");
-    const token = (await project.expectSuccess("pulumi stack output managementToken --show-secrets")).trim();
+    const token = await readStoredOutput((args) => project.expectSuccess(`pulumi ${args}`), "managementToken");
 
     ok(encoded.length > 0);
     // A service account's Secret also has the name of its namespace.

@@ -52,7 +52,7 @@ describe("contents on existing servers", function () {
         { name: "orders", namespace: "shop", kv: { write: ["config/orders/"] }, contents: "contents/orders" },
       ],
     };
-    writeFileSync(project.stackFile, stringify({ config: settings }));
+    writeFileSync(project.stackFile, stringify({ config: project.withRequiredSettings(settings) }));
     writeFile("contents/existing/kv/config/limit", "5");
     writeFile("contents/existing/entries/web.json", '{"Kind":"service-defaults","Name":"web","Protocol":"http"}');
     writeFile("contents/orders/kv/config/orders/currency", "EUR");

@@ -43,7 +43,9 @@ describe("contents with the real engine", function () {
         "consul:agents": {},
         ...settings,
       };
-      writeFiles(project.workDir, { [`Pulumi.${name}.yaml`]: stringify({ config }) });
+      writeFiles(project.workDir, {
+        [`Pulumi.${name}.yaml`]: stringify({ config: project.withRequiredSettings(config) }),
+      });
       await project.expectSuccess(formatStackInit(name));
     }
 
@@ -206,7 +208,8 @@ describe("contents with the real engine", function () {
           import { ConsulCluster } from "./stacks/component";
           const generated = new RandomPassword("generated", { length: 32 }).result;
           new ConsulCluster("own", {
-            environment: "dev", cluster: { context: "fake" }, agents: {}, servers: new Config().requireObject("servers"),
+            environment: "dev", version: "${testedVersion}", cluster: { context: "fake" },
+            agents: { cache: { enabled: false } }, servers: new Config().requireObject("servers"),
             contents: "data/main", contentsSecrets: { generated }, secretKeys: { generated },
           });`,
       });

@@ -1,4 +1,4 @@
-// consul:exportSecrets on stacks that were deployed without it. application-state.test.ts covers the stacks from `init`.
+// consul:exportSecrets is removed from stacks that were deployed with it. application-state.test.ts covers the default.
 
 import { deepEqual, doesNotMatch, equal, match, notEqual, ok } from "assert/strict";
 import { getStackOutputs } from "../../cli/deployment/state";
@@ -47,8 +47,8 @@ describe("consul:exportSecrets on a deployed pair of stacks", function () {
     defer(() => project.remove());
     project.useFakeServers();
 
-    change({ "gate.waitMinutes": 1, backups: undefined, machines: {} });
-    change({ cluster: { context: "fake" }, logins: undefined, monitoring: undefined }, agents);
+    change({ "gate.waitMinutes": 1, backups: undefined, machines: {}, exportSecrets: true });
+    change({ cluster: { context: "fake" }, logins: undefined, monitoring: undefined, exportSecrets: true }, agents);
     for (const stack of [servers, agents]) {
       await project.expectSuccess(`pulumi stack init ${stack}`);
       await up(stack);
@@ -59,7 +59,7 @@ describe("consul:exportSecrets on a deployed pair of stacks", function () {
   });
 
   it("adds one resource, and takes effect only in an update", async () => {
-    change({ exportSecrets: false });
+    change({ exportSecrets: undefined });
 
     deepEqual(await previewOperations(project), { "consul-outputs": ["create"] });
     await project.expectSuccess(`pulumi refresh --run-program ${unattended}`);
@@ -137,7 +137,7 @@ describe("consul:exportSecrets on a deployed pair of stacks", function () {
   });
 
   it("keeps the secrets of an agent stack if the protection stops its destroy", async () => {
-    change({ exportSecrets: false }, agents);
+    change({ exportSecrets: undefined }, agents);
     await up(agents);
     const secrets = await readSecrets(agents);
     deepEqual(Object.keys(secrets), secretOutputs);
@@ -145,13 +145,13 @@ describe("consul:exportSecrets on a deployed pair of stacks", function () {
     match(await project.expectFailure(`pulumi destroy -s ${agents} ${unattended}`), /is protected/);
 
     deepEqual(await readSecrets(agents), secrets);
-    change({ exportSecrets: undefined }, agents);
+    change({ exportSecrets: true }, agents);
   });
 
   it("exports the secrets again after a revert", async () => {
     await up(agents);
     const secrets = await readSecrets();
-    change({ exportSecrets: undefined });
+    change({ exportSecrets: true });
 
     deepEqual(await previewOperations(project), { "consul-outputs": ["delete"] });
     await up();
@@ -163,7 +163,7 @@ describe("consul:exportSecrets on a deployed pair of stacks", function () {
   it("lets an agent stack use a ConsulCluster of another project that exports only its plain outputs", async () => {
     const other = new Project(servers, { PULUMI_BACKEND_URL: `file://${project.backend}` });
     defer(() => other.remove());
-    const args = { ...readClusterArgs(servers), backups: undefined, exportSecrets: false };
+    const args = { ...readClusterArgs(servers), backups: undefined };
     other.writeProgram(`const consul = new ConsulCluster("main", ${JSON.stringify(args)}, {}, transports);
       export const { outputsVersion, datacenter, consulVersion, retryJoin, serverNames, serverUrls } = consul;
       export const { caCertificate, expiry } = consul;`);

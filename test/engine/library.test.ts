@@ -57,8 +57,9 @@ describe("ConsulCluster in a user's program, with a fake cloud", function () {
 
     project.writeProgram(renderCluster("consul"));
     const preview = await project.expectSuccess("pulumi preview -s prod-servers --non-interactive");
-    match(preview, /\+ 1 to create\n\s+\d+ unchanged/);
-    doesNotMatch(preview, /to (update|replace|delete)/);
+    match(preview, /\+ 1 to create\n\s+- 1 to delete\n/);
+    match(preview, /- +consul:index:\w+ consul-outputs delete/);
+    doesNotMatch(preview, /to (update|replace)/);
 
     drainLog(region);
     await project.expectSuccess(project.up);

@@ -71,7 +71,12 @@ describe("a program with resources of its own, named like the cluster's", functi
     if (isFullRun) await project.expectSuccess(withoutExport(project, project.up));
   }
 
-  const common = { cluster: { context: "test" }, agents: {}, imagePullSecrets: ["theirs"] };
+  const common = {
+    version: "2.1.1",
+    cluster: { context: "test" },
+    agents: { cache: { enabled: false } },
+    imagePullSecrets: ["theirs"],
+  };
   const existingServers = { ...common, environment: "dev", servers: { platform: "existing", addresses } };
   const parents = {
     "beside the cluster": "undefined",

@@ -9,6 +9,7 @@ import { managedLabel } from "../../lib/peering/model";
 import { Project, requirePulumi } from "../support/engine/project";
 import { formatStackInit } from "../support/engine/vault";
 import { useCluster } from "../support/local/cluster";
+import { readStoredOutput } from "../support/engine/credentials";
 
 // The real engine and fake instances, whose API requests reach a real Consul cluster. The peer does not exist, so every
 // update here also shows that it needs no running peer.
@@ -43,7 +44,7 @@ describe("consul:peers with ECS servers", function () {
     setPeers([peer]);
     await project.expectSuccess(`${formatStackInit("prod-servers")} && ${project.up}`);
 
-    const token = (await project.expectSuccess("pulumi stack output managementToken --show-secrets")).trim();
+    const token = await readStoredOutput((args) => project.expectSuccess(`pulumi ${args}`), "managementToken");
     await request("PUT", "acl/token", { SecretID: token, Policies: [{ Name: "global-management" }] });
     project.envVars.REAL_CONSUL_ADDRESS = cluster.node("server-1").address;
     project.envVars.REAL_CONSUL_TOKEN_FILE = join(directory, "token");

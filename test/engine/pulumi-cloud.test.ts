@@ -411,7 +411,7 @@ describe("a user's own program on Pulumi Cloud", function () {
     const project = new Project("acme/mine", { PULUMI_BACKEND_URL: service.url, PULUMI_ACCESS_TOKEN: user });
     defer(() => project.remove());
 
-    const args = { environment: "dev", servers: buildServers("hij") };
+    const args = { environment: "dev", version: "2.1.1", servers: buildServers("hij") };
     project.writeProgram(`new ConsulCluster("consul", ${JSON.stringify(args)}, {}, transports);`);
     project.useFakeServersInRotate();
     for (const stack of ["mine", "other"]) {

@@ -11,6 +11,7 @@ import { reservePrefix } from "../support/local/addresses";
 import { withDevAgent } from "../support/local/dev-agent";
 import { CliResult, RunningCli, startCli } from "../support/local/local-project";
 import { itInFullRun } from "../support/runner/scope";
+import { readStoredOutput } from "../support/engine/credentials";
 
 const prefix = reservePrefix();
 
@@ -23,7 +24,7 @@ describe("rotate, with separate stacks for servers and agents", function () {
 
   const start = (...args: string[]): RunningCli => startCli(project, "rotate", ...args);
   const readOutput = (name: string, stack: string): Promise<string> =>
-    project.expectSuccess(`pulumi stack output ${name} --show-secrets -s ${stack}`);
+    readStoredOutput((args) => project.expectSuccess(`pulumi ${args}`), name, stack);
 
   async function rotate(...args: string[]): Promise<CliResult> {
     const result = await start(...args).result;

@@ -73,12 +73,15 @@ describe("runbooks, as printed, on local servers", function () {
   it("reissues the certificates after clock skew", async () => {
     const page = prod.open("docs/runbooks/clock-skew.md");
 
+    // Stack files that `init` wrote up to 0.9.0 set both lifetimes.
+    prod.project.editConfig((config) => (config["consul:certificates"] = { serverDays: 1095, renewDays: 365 }));
+
     await page.run("date");
     await page.run("serverDays");
     await page.run("pulumi up");
 
     const { stdout } = await page.run("consul-alicloud status", { retry: true });
-    match(stdout, /^consul-1 .* 363 days /m);
+    match(stdout, /^consul-1 .* 1093 days /m);
     page.assertComplete();
   });
 

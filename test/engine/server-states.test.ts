@@ -131,7 +131,7 @@ describe("operations on one ECS server, by its position and its state", function
     it("does not upgrade Consul with a move, although a scheduled update was the last one", async () => {
       await project.expectSuccess(`${project.up} --message '${scheduledUpdateMessage}'`);
       stop("consul-2");
-      change({ version: "2.0.1" });
+      change({ version: "2.1.2" });
       project.drainChanges();
 
       const { status, stderr } = await project.runServerCommand(...listMoveArgs("consul-2"));

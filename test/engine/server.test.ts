@@ -168,7 +168,7 @@ describe("server, on ECS", function () {
   describeInFullRun("with the settings in a program", () => {
     const defer = useCleanups();
     const writeProgram = (servers: object, skip: readonly string[] = []): void => {
-      const args = JSON.stringify({ environment: "prod", servers, gate: { skip } });
+      const args = JSON.stringify({ environment: "prod", version: "2.1.1", servers, gate: { skip } });
       project.writeProgram(`new ConsulCluster("mine", ${args}, {}, transports);`);
     };
 

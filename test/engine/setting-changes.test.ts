@@ -56,7 +56,7 @@ const procedures: Readonly<Record<string, readonly Step[]>> = {
     [{ certificates: { caGeneration: 2 } }, /keep it in certificates.caAlsoTrusted/],
     [{ certificates: { caGeneration: 2, caAlsoTrusted: [1] } }],
   ],
-  "a downgrade": [[{ version: "1.21.5" }, /Set consul:version to \S+ or later/], [{ version: undefined }]],
+  "a downgrade": [[{ version: "2.0.4" }, /Set consul:version to \S+ or later/], [{ version: "2.1.1" }]],
   "a subscription with another instance type": [
     [
       { "servers.subscription": { months: 1 }, "servers.instanceType": "ecs.g7.xlarge" },

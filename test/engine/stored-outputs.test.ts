@@ -211,7 +211,7 @@ describe("an update whose program throws before it has registered its outputs", 
       project.loadProgram(programDir);
       const config = {
         "consul:environment": "dev",
-        "consul:exportSecrets": false,
+        "consul:version": "2.1.1",
         "consul:servers": { platform: "kubernetes" },
         "consul:cluster": { context: "fake" },
         "consul:contents": "missing",

@@ -30,7 +30,7 @@ describe("separate stacks for servers and agents", function () {
     const file = parse(readFileSync(agents, "utf8")) as { config: Record<string, unknown> };
     Object.assign(file.config, { "consul:cluster": { context: "fake" }, "consul:version": oldVersion });
     // examples/stack-yaml reads its output field.
-    file.config["consul:agents"] = { controller: { enabled: true } };
+    file.config["consul:agents"] = { cache: { enabled: false }, controller: { enabled: true } };
     // Logins need a Secret that a real cluster fills in.
     delete file.config["consul:logins"];
     writeFileSync(agents, stringify(file));
@@ -44,10 +44,7 @@ describe("separate stacks for servers and agents", function () {
 
     const text = await project.expectFailure(`${setOtherPassphrase} ${command("preview", "prod-agents")}`);
 
-    match(
-      text,
-      /cannot decrypt the secret output .* of stack organization\/consul\/prod-servers\. Both stacks need the same pass/,
-    );
+    match(text, /prod-servers exports no secrets, and its state cannot be read\. Both stacks need the same passphrase/);
     await project.expectSuccess(`${setOtherPassphrase} pulumi stack rm prod-agents --yes --preserve-config`);
   });
 

@@ -5,8 +5,6 @@ import { delimiter, join } from "path";
 import { scheduledUpdateMessage, versionKeys } from "../../cli/pipeline/history";
 import { programDir } from "../../cli/project/paths";
 import { readConfigWithoutAddOns } from "../support/program/edit";
-import { listVersionWarnings } from "../../lib/consul/versions/advisories";
-import { pinnedVersion } from "../../lib/consul/versions/releases";
 import type { Expiry } from "../../stacks/outputs";
 import { fakePulumi } from "../support/fakes/pulumi";
 import { useTempDir } from "../support/runner/temp-dir";
@@ -149,7 +147,6 @@ exit ${contents ? 1 : 0}
   it("checks the deployed commit for drift if nothing is due, and fails on drift", () => {
     const { status, calls, output } = runMaintain({});
     equal(status, 0, output);
-    for (const warning of listVersionWarnings(pinnedVersion)) ok(output.includes(warning), output);
     equal(calls.length, 1);
     match(calls[0] ?? "", new RegExp(` ${commit} pulumi preview --stack prod .*--refresh .*--expect-no-changes`));
     ok(!calls[0]?.startsWith(join(directory, "program")), "the merged commit was used");

@@ -49,12 +49,19 @@ describe("npm run mirror -- --image", function () {
 
   it("copies the image to another registry and returns the registry and digest settings", async () => {
     const from = `${address}/hashicorp/consul`;
-    const settings = await mirror({ image: `${address}/ops/`, imageFrom: from }, () => undefined);
+    const settings = await mirror(
+      { version: pinnedVersion, image: `${address}/ops/`, imageFrom: from },
+      () => undefined,
+    );
 
     const digest = await runCrane("digest", `${from}:${pinnedVersion}`);
     match(digest, /^sha256:[0-9a-f]{64}$/);
-    deepEqual(settings.slice(0, 2), [`consul:imageRegistry: ${address}/ops`, `consul:imageDigest: ${digest}`]);
-    match(settings.slice(2).join("\n"), /^#.*consul:registryCredentials\.password --secret$/m);
+    deepEqual(settings.slice(0, 3), [
+      `consul:version: ${pinnedVersion}`,
+      `consul:imageRegistry: ${address}/ops`,
+      `consul:imageDigest: ${digest}`,
+    ]);
+    match(settings.slice(3).join("\n"), /^#.*consul:registryCredentials\.password --secret$/m);
     equal(await runCrane("digest", `${address}/ops/consul:${pinnedVersion}`), digest);
   });
 
@@ -67,7 +74,13 @@ describe("npm run mirror -- --image", function () {
     }
 
     const sources = { imageFrom, cacheFrom, controllerFrom };
-    const options = { image: `${address}/ops`, withCache: true, withController: true, ...sources };
+    const options = {
+      version: pinnedVersion,
+      image: `${address}/ops`,
+      withCache: true,
+      withController: true,
+      ...sources,
+    };
     const settings = await mirror(options, () => undefined);
 
     for (const [name, source] of Object.entries({ cache: cacheFrom, controller: controllerFrom })) {
@@ -100,7 +113,10 @@ describe("npm run mirror -- --image", function () {
     });
 
     const copyTo = (host: string, namespace = "hashicorp") =>
-      mirror({ image: `${host}/acr`, imageFrom: `${address}/${namespace}/consul` }, () => undefined);
+      mirror(
+        { version: pinnedVersion, image: `${host}/acr`, imageFrom: `${address}/${namespace}/consul` },
+        () => undefined,
+      );
 
     /** Pushes an index with two platforms, and an attestation whose configuration has the type of BuildKit 0.32. */
     async function pushAttestedImage(image: string): Promise<void> {
@@ -145,7 +161,7 @@ describe("npm run mirror -- --image", function () {
   it("reports why the copy failed if the source image does not exist", async () => {
     const from = `${address}/nobody/consul`;
     await rejects(
-      mirror({ image: `${address}/ops2`, imageFrom: from }, () => undefined),
+      mirror({ version: pinnedVersion, image: `${address}/ops2`, imageFrom: from }, () => undefined),
       /^Error: cannot copy 127\.0\.0\.1:\d+\/nobody\/consul:\S+ to \S+: .*\. The source has no such image.*$/,
     );
     await rejects(runCrane("digest", `${address}/ops2/consul:${pinnedVersion}`));

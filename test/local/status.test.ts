@@ -54,7 +54,7 @@ describe("npm run status, on a local cluster", function () {
     deepEqual([problems, voters, leader], [[], 3, await cluster.waitForLeader()]);
     deepEqual(agents, { members: 3, failed: [], otherVersion: [], earlierTrust: [], withoutToken: [], abandoned: [] });
     for (const { version, certificate, mayGoDown } of servers) {
-      deepEqual([version, certificate?.daysLeft, mayGoDown.ok], [testedVersion, 364, true]);
+      deepEqual([version, certificate?.daysLeft, mayGoDown.ok], [testedVersion, 1094, true]);
     }
     deepEqual(
       keys.map(({ daysLeft }) => daysLeft),

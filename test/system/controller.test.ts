@@ -96,7 +96,10 @@ describe("the controller, with a real API server and Consul", function () {
         apiServer: "https://10.16.0.10",
         namespaces: [{ namespace: "web", services: ["orders"] }],
       });
-      editConfigBlock(config, "agents", (agents) => (agents.controller = { enabled: true }));
+      editConfigBlock(config, "agents", (agents) =>
+        Object.assign(agents, { cache: { enabled: false }, controller: { enabled: true } }),
+      );
+      config["consul:springDiscovery"] = "none";
     });
     const objects = run.resources
       .filter(

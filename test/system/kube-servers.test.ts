@@ -4,7 +4,7 @@ import { runFixture } from "../../cli/offline/fixtures";
 import { connectToApi } from "../../lib/kubernetes/api";
 import { readServerPods } from "../../lib/update/server-pods/stateful-set";
 import { useCleanups } from "../support/runner/cleanup";
-import { editConfigBlock } from "../support/program/edit";
+import { addRequiredSettings, editConfigBlock } from "../support/program/edit";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
 import { buildZonalVolumes, isKubernetesObject, Manifest } from "../support/system/kube-objects";
 
@@ -27,8 +27,10 @@ async function renderDev(
 ): Promise<RenderedStack> {
   const { resources } = await runFixture("dev", (config) => {
     delete config["consul:backups"];
-    if (!agents) delete config["consul:agents"];
+    if (agents) editConfigBlock(config, "agents", (block) => (block.cache = { enabled: false }));
+    else delete config["consul:agents"];
     Object.assign(config, settings);
+    addRequiredSettings(config);
     editConfigBlock(config, "servers", change);
   });
   const objects = resources.filter(isKubernetesObject);

@@ -5,6 +5,7 @@ import { useCleanups } from "../support/runner/cleanup";
 import { kubectlDeletes } from "../support/docs/tested-commands";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
 import { buildZonalVolumes, isKubernetesObject, Manifest, realNodes } from "../support/system/kube-objects";
+import { disableAddOns } from "../support/program/edit";
 
 // Runs the documented `kubectl delete` commands against a real API server with the dev stack's objects. kubectl is not
 // available, so the test parses each command and sends the same API requests. The local suite covers the commands that
@@ -53,6 +54,8 @@ describe("documented kubectl delete commands on a real API server", function () 
     defer(() => kube.stop());
     const { resources } = await runFixture("dev", (config) => {
       config["consul:backups"] = "{}";
+      config["consul:springDiscovery"] = "none";
+      disableAddOns(config);
       config["consul:apps"] = JSON.stringify([{ name: "orders", namespace: "shop" }]);
     });
 

@@ -2,7 +2,7 @@ import * as k8s from "@kubernetes/client-node";
 import assert from "assert/strict";
 import { runFixture } from "../../cli/offline/fixtures";
 import { useCleanups } from "../support/runner/cleanup";
-import { disableFeatures, editConfigBlock } from "../support/program/edit";
+import { addRequiredSettings, disableFeatures, editConfigBlock } from "../support/program/edit";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
 import { isKubernetesObject, Manifest, realNodes } from "../support/system/kube-objects";
 import { describeInFullRun, itInFullRun } from "../support/runner/scope";
@@ -25,7 +25,8 @@ async function renderStack(stack: string, settings: Readonly<Record<string, stri
   const { resources, secrets, outputs } = await runFixture(stack, (config) => {
     disableFeatures(config);
     editConfigBlock(config, "agents", (agents) => (agents.updatePace = { maxUnavailable: 1, minReadySeconds: 1 }));
-    Object.assign(config, settings);
+    Object.assign(config, settings, { "consul:exportSecrets": "true" });
+    addRequiredSettings(config);
   });
   const sensitive = Object.values(outputs).flatMap(({ value, secret }) => (secret ? [String(value)] : []));
   return {

@@ -103,7 +103,7 @@ export function defineAgentPodTests(getStack: () => DevStack): void {
     });
 
     equal(await sh("cat /consul/data/node-id"), deriveAgentNodeId(node.name));
-    match(await get("agent/services"), /"consul-members".*"ledger"/);
+    match(await get("agent/services"), /"ledger"/);
     await waitForMember("alive");
   });
 

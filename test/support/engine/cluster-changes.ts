@@ -38,6 +38,7 @@ const earlierRelease = "0c71f1e";
 const agents = { cache: { enabled: true } };
 const settings = {
   "consul:environment": "dev",
+  "consul:version": "1.22.7",
   "consul:cluster": { ackClusterId },
   "consul:servers": { platform: "existing", addresses: ["127.0.0.2"] },
   "consul:agents": agents,

@@ -61,9 +61,11 @@ function buildSettings({ apps = [orders], hasController = true, hasInjection = t
   const injection = { enabled: hasInjection, apiVersion: "v1beta1" };
   return parseSettings({
     environment: "dev",
+    version: "2.1.1",
+    springDiscovery: "none",
     serversStack: "organization/consul/servers",
     cluster: { context: "test" },
-    agents: { platform: "kubernetes", controller: { enabled: hasController }, injection },
+    agents: { platform: "kubernetes", cache: { enabled: false }, controller: { enabled: hasController }, injection },
     apps,
   });
 }

@@ -21,9 +21,11 @@ const template = { metadata: { labels }, spec: { containers: [{ name: "app", ima
 
 /** Those of a stack that has only agents. */
 function buildSettings(apps = [app, strictApp], injection: object = { enabled: true, apiVersion: "v1beta1" }) {
-  const agents = { platform: "kubernetes", controller: { enabled: true }, injection };
+  const agents = { platform: "kubernetes", cache: { enabled: false }, controller: { enabled: true }, injection };
   return parseSettings({
     environment: "dev",
+    version: "2.1.1",
+    springDiscovery: "none",
     serversStack: "organization/consul/servers",
     cluster: { context: "test" },
     agents,

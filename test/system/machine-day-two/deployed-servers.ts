@@ -56,7 +56,7 @@ export class DeployedServers {
     Object.assign(project.envVars, alicloud.env, { KUBECONFIG: join(project.workDir, "no-kubeconfig") });
 
     const config = { ...buildServersConfig({ network, consulSha256 }), "consul:apps": [{ name: "billing" }] };
-    writeFileSync(project.stackFile, stringify({ config }));
+    writeFileSync(project.stackFile, stringify({ config: project.withRequiredSettings(config) }));
     await project.expectSuccess(`${formatStackInit(stack)} && ${project.up}`);
   }
 

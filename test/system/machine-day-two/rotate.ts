@@ -4,6 +4,7 @@ import { serverPlacements } from "../../support/e2e/cluster";
 import { killCliAt } from "../../support/local/local-project";
 import { managementTokenFile } from "../../support/system/write-load";
 import { DeployedServers } from "./deployed-servers";
+import { readStoredOutput } from "../../support/engine/credentials";
 
 export function defineRotateTests(servers: DeployedServers): void {
   const { consul, getServer } = servers;
@@ -13,8 +14,8 @@ export function defineRotateTests(servers: DeployedServers): void {
   const readToken = async (server?: string): Promise<string> =>
     (await getServer(server).run(`cat ${managementTokenFile}`)).trim();
   const readPid = (unit: string): Promise<string> => getServer().run(`systemctl show -p MainPID ${unit}`);
-  const readOutput = async (name: string): Promise<string> =>
-    (await servers.project.expectSuccess(`pulumi stack output ${name} --show-secrets`)).trim();
+  const readOutput = (name: string): Promise<string> =>
+    readStoredOutput((args) => servers.project.expectSuccess(`pulumi ${args}`), name);
 
   function expectRejected(token: string, message: RegExp): Promise<void> {
     return eventually("the token is accepted", async () => {

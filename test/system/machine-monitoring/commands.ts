@@ -107,7 +107,7 @@ export function defineCommandTests(servers: BootedServers): void {
         [id, state, runningVersion, mayGoDown],
         [`i-${name}`, "Running", testedVersion, { ok: true, reasons: [] }],
       );
-      assert.equal(certificate?.daysLeft, 364);
+      assert.equal(certificate?.daysLeft, 1094);
       assert.ok(diskFree !== undefined && diskFree > 0.5 && diskFree < 1, String(diskFree));
     }
     assert.deepEqual(

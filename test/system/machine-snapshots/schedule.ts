@@ -111,7 +111,7 @@ export function defineScheduleTests(servers: BootedServers): void {
   });
 
   it("removes the units at the next boot if backups are disabled, and keeps existing snapshots", async () => {
-    delete servers.config["consul:backups"];
+    servers.config["consul:backups"] = JSON.stringify({ enabled: false });
     const withoutBackups = (await servers.render()).servers;
     for (const [i, machine] of servers.machines.entries()) machine.setUserData(withoutBackups[i]?.userData ?? "");
     const [first] = servers.machines;

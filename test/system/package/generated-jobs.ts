@@ -27,6 +27,7 @@ const { ConsulCluster } = require("consul-alicloud");
 useFakeTransports(({ version }) => ({ pods: (count) => createFakePodTransport(count, version) }));
 new ConsulCluster("consul", {
   environment: "dev",
+  version: "2.1.1",
   cluster: { context: "nowhere" },
   // Keeps doctor from querying Docker Hub.
   imageDigest: "sha256:${"a".repeat(64)}",
