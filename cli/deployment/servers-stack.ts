@@ -40,7 +40,7 @@ type Config = Readonly<Record<string, string>>;
 
 export type OnUnreadable = (reference: string, error: unknown) => undefined;
 
-const rethrow: OnUnreadable = (_, error) => {
+export const rethrow: OnUnreadable = (_, error) => {
   throw error;
 };
 
@@ -63,16 +63,20 @@ export async function readAgentStacks(
   const names = await selectAgentStacks(servers, listStackNames(), isRelevant, onUnreadable);
   if (names.length === 0) return [];
 
-  const organization = getOrganizationOfStack(formatReference(servers));
-  const json = await runPulumi("stack", "ls", "--json", ...(organization ? ["--organization", organization] : []));
-  const listed = JSON.parse(json) as { name: string; resourceCount?: number }[];
-  const deployed = listed.filter(({ resourceCount = 0 }) => resourceCount > 0).map(({ name }) => getNameOfStack(name));
-
+  const deployed = await listDeployedStacks(servers);
   const references = names.filter((name) => deployed.includes(name)).map((name) => getSibling(servers, name));
   const stacks = await Promise.all(
     references.map((reference) => readStack(reference).catch((error: unknown) => onUnreadable(reference, error))),
   );
   return stacks.filter((stack) => stack !== undefined);
+}
+
+/** The names of the stacks that have resources, in the project and the organization of `servers`. */
+export async function listDeployedStacks(servers: Stack): Promise<string[]> {
+  const organization = getOrganizationOfStack(formatReference(servers));
+  const json = await runPulumi("stack", "ls", "--json", ...(organization ? ["--organization", organization] : []));
+  const listed = JSON.parse(json) as { name: string; resourceCount?: number }[];
+  return listed.filter(({ resourceCount = 0 }) => resourceCount > 0).map(({ name }) => getNameOfStack(name));
 }
 
 /**
@@ -127,7 +131,7 @@ function namesServers({ "consul:serversStack": serversStack = "" }: Config, serv
 }
 
 /** The reference of another stack in the same project and organization. */
-function getSibling(stack: Stack, name: string): string {
+export function getSibling(stack: Stack, name: string): string {
   const organization = getOrganizationOfStack(formatReference(stack));
   return organization === undefined ? name : `${organization}/${name}`;
 }

@@ -1,6 +1,7 @@
 import { createDeployment, Deployment } from "../deployment/deployment";
 import { describeReverts, findReverts } from "../deployment/generations";
 import { formatDeployHint, formatReference } from "../deployment/hints";
+import { checkOtherAgentStacks } from "../deployment/misdirected-agents";
 import { OnUnreadable, readAgentStacks } from "../deployment/servers-stack";
 import type { Stack } from "../deployment/stack";
 import { showProgress } from "../framework/output";
@@ -47,6 +48,8 @@ export async function openTargets(
   onUnreadable?: OnUnreadable,
 ): Promise<DeployTargets> {
   const agentStacks = await readAgentStacks(servers, undefined, onUnreadable);
+  await checkOtherAgentStacks(servers, agentStacks, onUnreadable);
+
   const agents = agentStacks.map((agentStack) => createDeployment(agentStack, servers.options));
   // A program of the user's own has no stack file in which to find it.
   if (selected !== servers && !agents.map(formatReference).includes(formatReference(selected))) agents.push(selected);

@@ -19,13 +19,20 @@ interface Removal {
 export function listAffectedPods(cluster: ClusterAccess, removal: Removal): Promise<Pod[]> {
   const { change, namespaces, labelSelector, overrideHint } = removal;
 
-  return queryPods(cluster, `${change}, and cannot check whether pods there need it`, overrideHint, async (api) => {
-    const pods: Pod[] = [];
-    for (const namespace of namespaces) {
-      pods.push(...(await listPods(api, namespace, labelSelector)));
-    }
-    return pods.filter((pod) => !hasPodEnded(pod) && pod.metadata.deletionTimestamp === undefined);
-  });
+  const problem = `${change}, and cannot check whether pods there need it`;
+  return queryPods(cluster, problem, overrideHint, (api) => listRunningPods(api, namespaces, labelSelector));
+}
+
+export async function listRunningPods(
+  api: KubernetesApi,
+  namespaces: readonly string[],
+  labelSelector?: string,
+): Promise<Pod[]> {
+  const pods: Pod[] = [];
+  for (const namespace of new Set(namespaces)) {
+    pods.push(...(await listPods(api, namespace, labelSelector)));
+  }
+  return pods.filter((pod) => !hasPodEnded(pod) && pod.metadata.deletionTimestamp === undefined);
 }
 
 /**
@@ -40,15 +47,24 @@ export function skipBrokenPods(pods: readonly Pod[], hint: string): Pod[] {
   return pods.filter((pod) => !broken.includes(pod));
 }
 
-/** @throws `problem` in an update, if the query fails. A preview only warns. */
-export async function queryPods<T>(
+/** @throws like `rejectIfUnknown` */
+export function queryPods<T>(
   cluster: ClusterAccess,
   problem: string,
   overrideHint: string,
   query: (api: KubernetesApi) => Promise<T[]>,
 ): Promise<T[]> {
+  return rejectIfUnknown(problem, overrideHint, async () => query(await connectForPreflight(cluster)));
+}
+
+/** @throws `problem` in an update, if the query fails. A preview only warns. */
+export async function rejectIfUnknown<T>(
+  problem: string,
+  overrideHint: string,
+  query: () => Promise<T[]>,
+): Promise<T[]> {
   try {
-    return await query(await connectForPreflight(cluster));
+    return await query();
   } catch (error) {
     const message = `${problem}: ${(error as Error).message}`;
     if (isUpdating()) throw new Error(`${message}. Fix this and run \`pulumi up\` again. ${overrideHint}`);

@@ -1,5 +1,12 @@
 import * as pulumi from "@pulumi/pulumi";
-import { ClusterState, listInstanceIds, selectClusterState, StoredResource } from "../../lib/update/cluster-state";
+import {
+  ClusterState,
+  getName,
+  listInstanceIds,
+  selectClusterState,
+  StoredResource,
+} from "../../lib/update/cluster-state";
+import { getRecordName } from "../../lib/update/resource-names";
 import { isUpdating } from "../lifecycle";
 import { getRun } from "../pulumi/run";
 import { exportStack, queryStack } from "../pulumi/stack-state";
@@ -22,7 +29,11 @@ export async function readClusterState(
   function select(stack: readonly StoredResource[]): ClusterState {
     const state = selectClusterState(stack, name);
     const isRenamedWithAlias = knownId !== undefined && state.resources.length === 0;
-    return isRenamedWithAlias ? { ...state, instanceIds: listInstanceIds(stack) } : state;
+    if (!isRenamedWithAlias) return state;
+
+    const record = stack.find(({ id }) => id === knownId);
+    const storedName = record && getName(record).slice(0, -getRecordName("").length);
+    return { ...state, instanceIds: listInstanceIds(stack), renamedFrom: storedName === name ? undefined : storedName };
   }
 
   // An inline program may be logged in to another backend than its engine, with a stack of the same name.

@@ -57,7 +57,7 @@ export function isInOtherCluster(state: ClusterState, object: StoredResource, cu
   return before !== undefined && after !== undefined && before !== after;
 }
 
-function findProvider(state: ClusterState, object: StoredResource): StoredResource | undefined {
+export function findProvider(state: ClusterState, object: StoredResource): StoredResource | undefined {
   // A failed update may have replaced the provider, but not its objects.
   const replaced = state.replaced?.find(({ urn, id = "" }) => object.provider === `${urn}::${id}`);
   return replaced ?? state.resources.find((resource) => getName(resource) === getProviderName(state.name));

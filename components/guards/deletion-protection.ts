@@ -17,8 +17,14 @@ export function protectFromDestroy({ name, opts }: Scope): void {
   const isProtected = declared.some(({ protect }) => protect);
 
   // The Stash also exists without protection: an update can unprotect a resource, but cannot delete a protected one.
-  const protection = isProtected ? { protect: true, dependsOn: listDependencies(declared) } : {};
-  new pulumi.Stash(`${name}-deletion-protection`, { input: "" }, { ...opts, ...protection });
+  // It still comes last then. Otherwise an update that fails would lift the protection, and with `--target`, the engine
+  // would register the stored dependencies twice.
+  const dependsOn = listDependencies(declared).then((dependencies) => (isProtected ? dependencies : []));
+  new pulumi.Stash(
+    `${name}-deletion-protection`,
+    { input: "" },
+    { ...opts, dependsOn, ...(isProtected && { protect: true }) },
+  );
 }
 
 async function listDependencies(declared: readonly DeclaredResource[]): Promise<pulumi.Resource[]> {

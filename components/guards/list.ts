@@ -9,6 +9,7 @@
 import type { Settings } from "../../settings";
 import type { ClusterAccess } from "../kubernetes/cluster/cluster";
 import { getOperation } from "../pulumi/run";
+import { createAgentRemovalPreflight } from "./agent-removal";
 import { createCachePreflight } from "./cache";
 import { createClusterPreflight } from "./cluster";
 import { createControllerPreflight } from "./controller";
@@ -16,7 +17,9 @@ import { createIncompleteCreatePreflight } from "./incomplete-create";
 import { createInjectionPreflight } from "./injection";
 import { createNamespacePreflight } from "./namespace";
 import { createProtectionPreflight } from "./protection";
+import { createRenamePreflight } from "./rename";
 import { createTokenPreflight } from "./token";
+import { createTokenRemovalPreflight } from "./token-removal";
 import type { Preflight } from "./update-guard";
 
 /** @param servers the preflight of the servers' platform, from ecs-servers.ts or kubernetes/servers/rollout.ts */
@@ -32,6 +35,10 @@ export function listPreflights(
 
   return [
     ...inEveryOperation,
+    // A ConsulCluster has another name.
+    cluster && createRenamePreflight(cluster),
+    // Connected pods would lose their agents.
+    createAgentRemovalPreflight(settings, cluster),
     // Applications would lose the cache that they are configured for.
     cluster && settings.agents?.platform === "kubernetes" ? createCachePreflight(cluster) : undefined,
     // Labelled pods would lose their policy, or get a readiness gate that never opens (readiness-gate.ts).
@@ -48,7 +55,9 @@ export function listPreflights(
     // skipped rotation (lib/consul/versions/upgrade.ts), another log store or a premature step of a migration
     // (log-store.ts and migration.ts in lib/update/guards/).
     servers,
-    // A protected resource would be deleted. Last, because the others have more specific advice.
+    // A protected resource would be deleted. Late, because those above have more specific advice.
     createProtectionPreflight(settings),
+    // Running pods would lose their application or login, or a removed token would stay valid.
+    createTokenRemovalPreflight(settings, cluster),
   ].filter((preflight) => preflight !== undefined);
 }

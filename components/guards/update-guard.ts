@@ -5,6 +5,7 @@ import * as pulumi from "@pulumi/pulumi";
 import { shortDigest } from "../../lib/consul/config/secrets";
 import { checkPendingDeletions, Kept } from "../../lib/update/guards/pending-deletions";
 import { ClusterState } from "../../lib/update/cluster-state";
+import { getRecordName } from "../../lib/update/resource-names";
 import { formatDocsPath } from "../../lib/util/hints";
 import { stableJson } from "../../lib/util/stable-json";
 import { Settings } from "../../settings";
@@ -179,7 +180,7 @@ async function storeRecord(
   input: pulumi.Input<string[]>,
   beforeChange: (last: LastUpdate) => Promise<unknown>,
 ): Promise<LastUpdate> {
-  const name = `${scope.name}-owned-objects`;
+  const name = getRecordName(scope.name);
   const hook = createHook(name, { check: ({ id, oldInputs }) => beforeChange(parseLastUpdate(id, oldInputs?.input)) });
   const hooks = { beforeCreate: [hook], beforeUpdate: [hook] };
   const transformations = [recordDeclaration(scope), watchRegistration];

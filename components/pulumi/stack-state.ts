@@ -27,10 +27,10 @@ export async function exportStack(): Promise<readonly StoredResource[]> {
 }
 
 /**
- * Returns the resources of another stack.
+ * Returns the resources of a stack, with their secrets.
  * @throws like `exportStack`, or if the secrets cannot be decrypted
  */
-export async function exportDecryptedStack(stackName: string): Promise<State> {
+export async function exportDecryptedStack(stackName = getQualifiedStackName()): Promise<State> {
   return parseState(await runExport(stackName, "--show-secrets"));
 }
 

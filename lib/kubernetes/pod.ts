@@ -47,6 +47,7 @@ export interface PodSpec {
   readonly hostNetwork?: boolean;
   readonly restartPolicy?: string;
   readonly priorityClassName?: string;
+  readonly serviceAccountName?: string;
   readonly nodeName?: string;
   readonly affinity?: {
     readonly nodeAffinity?: {
@@ -60,8 +61,10 @@ export interface Container {
   readonly image: string;
   readonly securityContext?: object;
   readonly ports?: readonly { readonly hostPort?: number; readonly protocol?: string }[];
-  readonly env?: readonly { readonly valueFrom?: { readonly secretKeyRef?: Reference } }[];
-  readonly envFrom?: readonly { readonly secretRef?: Reference }[];
+  readonly env?: readonly {
+    readonly valueFrom?: { readonly secretKeyRef?: Reference; readonly configMapKeyRef?: Reference };
+  }[];
+  readonly envFrom?: readonly { readonly secretRef?: Reference; readonly configMapRef?: Reference }[];
   readonly volumeMounts?: readonly { readonly name: string; readonly mountPath: string }[];
 }
 

@@ -171,7 +171,8 @@ function listReadTimes({ metadata, spec, status }: Pod, secretName: string): num
   });
 }
 
-function listReaders(spec: PodSpec, secretName: string): Container[] {
+/** The containers that get a Secret. */
+export function listReaders(spec: PodSpec, secretName: string): Container[] {
   const containers = [...(spec.initContainers ?? []), ...spec.containers];
   if (hasSecretVolume(spec, secretName)) return containers;
 

@@ -33,6 +33,8 @@ export interface ClusterState {
   readonly replaced: readonly StoredResource[] | undefined;
   /** Of its ECS instances, including replaced ones. */
   readonly instanceIds: readonly string[];
+  /** Its name in the state, if an alias has renamed it. `resources` is then empty. */
+  readonly renamedFrom?: string | undefined;
 }
 
 /** The names of a cluster's components after its prefix, by type. A user's program cannot add children to them. */

@@ -24,8 +24,18 @@ export function getTrustName(cluster = defaultClusterName): string {
   return `${cluster}-trust`;
 }
 
+/** The Stash in which the guard stores the deployment record. */
+export function getRecordName(cluster: string): string {
+  return `${cluster}-owned-objects`;
+}
+
 export function getAccessName(cluster = defaultClusterName): string {
   return `${cluster}-access`;
+}
+
+/** The Stash that records the stack ID in the labels of a component's ACL objects. @param access the component's name */
+export function getOwnerRecordName(access: string): string {
+  return `${access}-owner`;
 }
 
 /** Names the resource of one generation of a credential. */
@@ -75,6 +85,9 @@ export function getAppSecretName(app: string): string {
 export function getAppConfigMapName(app: string): string {
   return app + accessConfigMapSuffix;
 }
+
+/** Has the name of the auth method, in each namespace of consul:logins. */
+export const loginConfigMapName = "consul-login";
 
 export function getEcsResourceNames(cluster = defaultClusterName) {
   return {

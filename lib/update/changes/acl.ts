@@ -16,12 +16,12 @@ export interface GrantsArgs {
   readonly waitMinutes: number;
 }
 
-/** An entry in the response of GET /v1/acl/tokens or GET /v1/acl/policies. */
+/** An entry in the response of GET /v1/acl/tokens, /v1/acl/policies or /v1/acl/auth-methods. */
 interface AclListEntry {
   readonly ID: string;
   readonly AccessorID: string;
   readonly Name: string;
-  readonly Description: string;
+  readonly Description?: string;
 }
 
 interface ExistingAclObject {
@@ -91,20 +91,26 @@ export async function syncGrants(send: Send, owner: string, objects: readonly Ac
   throw new Error(messages.join("; "));
 }
 
-/** Lists all tokens and policies in Consul, keyed like `AclObject.file`. */
+/** Lists all tokens and policies, and the auth methods that a stack had with its cluster, keyed like `AclObject.file`. */
 async function listAclObjects(send: Send): Promise<Map<string, ExistingAclObject>> {
   const responses = await send([
     { method: "GET", path: "acl/tokens" },
     { method: "GET", path: "acl/policies" },
+    { method: "GET", path: "acl/auth-methods" },
   ]);
-  const [tokens = [], policies = []] = responses.map((response) => parseResponse(response) as AclListEntry[]);
+  const [tokens = [], policies = [], methods = []] = responses.map(
+    (response) => parseResponse(response) as AclListEntry[],
+  );
 
   const objects = new Map<string, ExistingAclObject>();
-  for (const { AccessorID, Description } of tokens) {
+  for (const { AccessorID, Description = "" } of tokens) {
     objects.set(`token.${AccessorID}.json`, { path: `acl/token/${AccessorID}`, description: Description });
   }
-  for (const { ID, Name, Description } of policies) {
+  for (const { ID, Name, Description = "" } of policies) {
     objects.set(`policy.${Name}.json`, { path: `acl/policy/${ID}`, description: Description });
+  }
+  for (const { Name, Description = "" } of methods) {
+    objects.set(`method.${Name}.json`, { path: `acl/auth-method/${Name}`, description: Description });
   }
   return objects;
 }

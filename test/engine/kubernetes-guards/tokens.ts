@@ -170,7 +170,7 @@ export function describeTokenGuard(stack: GuardedStack): void {
       deepEqual(await listGenerations(), ["8"]);
     });
 
-    it("is not begun if the protected Job would be deleted, unless protection is ignored", async () => {
+    it("is not begun if the protected Job would be deleted, even if protection is ignored", async () => {
       const { project } = stack;
       const account = (await exportResources(project)).find(
         (resource) => getName(resource) === "consul-access-account",
@@ -181,7 +181,9 @@ export function describeTokenGuard(stack: GuardedStack): void {
       await expectRejection(project, /protected resources[^]*unprotect \S+::consul-access-account/, {
         inPreview: false,
       });
-      await project.expectSuccess(`${project.up} --ignore-protect`);
+
+      await expectRejection(project, /Set consul:apps to \[\]/, { flags: "--ignore-protect", inPreview: false });
+      await deploy({ apps: [], gate: { allowDeletion: ["app-tokens"] } });
     });
   });
 }

@@ -1,0 +1,86 @@
+// Pods stay ready without their node's agent, but they leave discovery, and their lookups fail.
+import { connectToApi, ApiError } from "../../lib/kubernetes/api";
+import type { ConnectOptions } from "../../lib/kubernetes/kubeconfig";
+import type { Pod } from "../../lib/kubernetes/pod";
+import { ClusterState, listStored, readInput, StoredResource } from "../../lib/update/cluster-state";
+import { listAppSecrets, listLoginNamespaces, logsIn, usesSecret } from "../../lib/update/guards/connected-pods";
+import { formatDocsPath } from "../../lib/util/hints";
+import type { Settings } from "../../settings";
+import type { ClusterAccess } from "../kubernetes/cluster/cluster";
+import { createLog } from "../lifecycle";
+import { exportDecryptedStack } from "../pulumi/stack-state";
+import { formatPods, listRunningPods, rejectIfUnknown, skipBrokenPods } from "./affected-pods";
+import { findProvider, isInOtherCluster, waitForFingerprint } from "./cluster";
+import type { Preflight } from "./update-guard";
+
+const allowedBy = "app-tokens";
+const overrideHint = `To disconnect them anyway, add ${allowedBy} to consul:gate.allowDeletion`;
+
+/** Rejects an update that would delete the agents, or move them to another cluster, while connected pods run. */
+export function createAgentRemovalPreflight(settings: Settings, cluster: ClusterAccess | undefined): Preflight {
+  const { agents, apps, logins, gate } = settings;
+
+  async function describeChange(state: ClusterState, daemonSet: StoredResource): Promise<string | undefined> {
+    if (cluster === undefined || agents?.platform !== "kubernetes") return "this update would delete the agents";
+
+    const fingerprint = await waitForFingerprint(cluster);
+    if (fingerprint === undefined || !isInOtherCluster(state, daemonSet, fingerprint)) return undefined;
+    return "consul:cluster selects another Kubernetes cluster, so this update would delete the agents in the first one";
+  }
+
+  async function check(state: ClusterState): Promise<void> {
+    const [daemonSet] = listStored(state, "DaemonSet", "agent");
+    if (daemonSet === undefined || gate.allowDeletion?.includes(allowedBy)) return;
+
+    const change = await describeChange(state, daemonSet);
+    if (change === undefined) return;
+
+    const unknown = `${change}, and cannot check whether pods there need them`;
+    const connected = await rejectIfUnknown(unknown, overrideHint, () => listConnectedPods(state, daemonSet));
+    const pods = skipBrokenPods(connected, `${change}, which these unready pods use`);
+    if (pods.length === 0) return;
+
+    throw new Error(
+      `${change}, which these pods still use: ${formatPods(pods)}. First delete their workloads. To move them without ` +
+        `an outage, give the other cluster a stack of its own (${formatDocsPath("operations/two-stacks.md")}). ${overrideHint}`,
+    );
+  }
+
+  // A move changes no trigger. The cluster cannot be one, because another way to reach it would count as a change.
+  return {
+    triggers: { agents: agents?.platform },
+    check,
+    runsInPreview: cluster && (apps ?? logins) ? "always" : true,
+  };
+}
+
+/** The pods that use an application's token or log in, in the cluster that the agents are deployed to. */
+async function listConnectedPods(state: ClusterState, daemonSet: StoredResource): Promise<Pod[]> {
+  const secrets = listAppSecrets(state);
+  const namespaces = [...secrets.map(({ namespace }) => namespace), ...listLoginNamespaces(state)];
+  if (namespaces.length === 0) return [];
+
+  const connection = await readConnection(findProvider(state, daemonSet));
+  try {
+    const pods = await listRunningPods(await connectToApi(connection), namespaces);
+    return pods.filter((pod) => logsIn(pod) || secrets.some((secret) => usesSecret(pod, secret)));
+  } catch (error) {
+    if (error instanceof ApiError) throw error;
+
+    // The provider cannot delete anything there either.
+    createLog().warn(`cannot reach the agents' cluster, so its pods were not checked: ${(error as Error).message}`);
+    return [];
+  }
+}
+
+async function readConnection(provider: StoredResource | undefined): Promise<ConnectOptions> {
+  const isEncrypted = typeof provider?.inputs?.kubeconfig === "object";
+  const decrypted = isEncrypted
+    ? (await exportDecryptedStack()).find(({ urn, id }) => urn === provider.urn && id === provider.id)
+    : provider;
+
+  const [kubeconfig, context] = ["kubeconfig", "context"]
+    .map((input) => readInput(decrypted, input))
+    .map((value) => (value === "" ? undefined : value));
+  return { kubeconfig, context };
+}

@@ -1,0 +1,125 @@
+// Only the stack's Job, or its Grants, revokes tokens. Deleting that resource revokes nothing. And a pod whose token is
+// revoked stays ready, although its service leaves discovery.
+import { tokenSecretSuffix } from "../../lib/apps/object-names";
+import { formatNames } from "../../lib/consul/migration/legacy-nodes";
+import type { Pod } from "../../lib/kubernetes/pod";
+import { ClusterState, listStored } from "../../lib/update/cluster-state";
+import { listAppSecrets, listLoginNamespaces, logsIn, usesSecret } from "../../lib/update/guards/connected-pods";
+import { getAccessName, getAppSecretName } from "../../lib/update/resource-names";
+import { formatDocsPath } from "../../lib/util/hints";
+import type { Settings } from "../../settings";
+import type { ClusterAccess } from "../kubernetes/cluster/cluster";
+import { getRun } from "../pulumi/run";
+import { formatPods, listAffectedPods, skipBrokenPods } from "./affected-pods";
+import type { Preflight } from "./update-guard";
+
+const allowedBy = "app-tokens";
+const overrideHint = `To revoke the tokens anyway, add ${allowedBy} to consul:gate.allowDeletion`;
+const manual = formatDocsPath("operations/tokens.md#revoke-a-token");
+
+/** Rejects the removal of an application or a login that leaves its token valid, or takes it from running pods. */
+export function createTokenRemovalPreflight(settings: Settings, cluster: ClusterAccess | undefined): Preflight {
+  const { apps, logins, monitoring, backups, gate } = settings;
+  const isAllowed = gate.allowDeletion?.includes(allowedBy) ?? false;
+
+  async function check(state: ClusterState, changed: readonly string[]): Promise<void> {
+    checkRevocation(state);
+    if (cluster === undefined || isAllowed) return;
+
+    await checkRemovedApps(cluster, state);
+    await checkRemovedLogins(cluster, state, changed.includes("logins"));
+  }
+
+  const triggers = {
+    "token holders": [
+      apps?.map(({ name, namespace }) => [name, namespace]),
+      monitoring?.scrape,
+      backups !== undefined,
+      isAllowed,
+    ],
+    logins: logins?.namespaces.map(({ namespace, serviceAccounts }) => [namespace, serviceAccounts]),
+  };
+  return { triggers, check, runsInPreview: true };
+}
+
+function checkRevocation(state: ClusterState): void {
+  const revokesTokens = getRun().resources.some(
+    ({ type, name }) => type === "consul:index:AccessTokens" && name === getAccessName(state.name),
+  );
+  if (revokesTokens || !hasIssuedTokens(state)) return;
+
+  throw new Error(
+    "this update would remove the stack's last ACL tokens from the state, but leave them valid in Consul. " +
+      `Set consul:apps to [], so that it revokes them. You can remove that key in the next update (${manual})`,
+  );
+}
+
+/**
+ * Pulumi deletes a token's resources last, so they are in the state until an update has revoked it. If the Job has never
+ * succeeded, nobody has got a token, and a revert must not need another Job.
+ */
+function hasIssuedTokens(state: ClusterState): boolean {
+  const hasTokens = listStored(state, "RandomPassword", "access-").length > 0 || listLoginNamespaces(state).length > 0;
+
+  const withReplaced = { ...state, resources: [...state.resources, ...(state.replaced ?? [])] };
+  const writers = ["Job", "Grants"].flatMap((kind) => listStored(withReplaced, kind, "access-"));
+  const wasApplied = writers.some(({ initErrors = [] }) => initErrors.length === 0) || listAppSecrets(state).length > 0;
+
+  return hasTokens && wasApplied;
+}
+
+async function checkRemovedApps(cluster: ClusterAccess, state: ClusterState): Promise<void> {
+  const { apps = [] } = cluster.settings;
+  const removed = listAppSecrets(state).filter(
+    (old) => !apps.some(({ name, namespace }) => namespace === old.namespace && getAppSecretName(name) === old.name),
+  );
+  if (removed.length === 0) return;
+
+  const names = removed.map(({ namespace, name }) => `${namespace}/${name.slice(0, -tokenSecretSuffix.length)}`);
+  await rejectIfUsed(cluster, {
+    change: `this update would remove the tokens of ${formatNames(names)}`,
+    namespaces: removed.map(({ namespace }) => namespace),
+    isAffected: (pod) => removed.some((secret) => usesSecret(pod, secret)),
+    fix: "To rename or move an entry of consul:apps, keep it beside the new one until its pods are redeployed",
+  });
+}
+
+/** The state shows the namespaces, but not their service accounts. So the pods show which of those have logged in. */
+async function checkRemovedLogins(cluster: ClusterAccess, state: ClusterState, hasChanged: boolean): Promise<void> {
+  const listEntries = (namespace: string | undefined) =>
+    cluster.settings.logins?.namespaces.filter((login) => login.namespace === namespace) ?? [];
+  const isListed = ({ metadata, spec }: Pod): boolean =>
+    listEntries(metadata.namespace).some(({ serviceAccounts }) =>
+      serviceAccounts.includes(spec.serviceAccountName ?? ""),
+    );
+
+  const namespaces = listLoginNamespaces(state)
+    .filter((namespace) => hasChanged || listEntries(namespace).length === 0)
+    .filter((namespace) => listEntries(namespace).every(({ serviceAccounts }) => serviceAccounts.length > 0));
+  if (namespaces.length === 0) return;
+
+  await rejectIfUsed(cluster, {
+    change: `this update would revoke logins in ${formatNames(namespaces)}`,
+    namespaces,
+    isAffected: (pod) => logsIn(pod) && !isListed(pod),
+    fix: "Keep their service accounts in consul:logins until then",
+  });
+}
+
+interface Removal {
+  readonly change: string;
+  readonly namespaces: readonly string[];
+  readonly isAffected: (pod: Pod) => boolean;
+  readonly fix: string;
+}
+
+async function rejectIfUsed(cluster: ClusterAccess, { change, namespaces, isAffected, fix }: Removal): Promise<void> {
+  const running = await listAffectedPods(cluster, { change, namespaces, overrideHint });
+  const pods = skipBrokenPods(running.filter(isAffected), `${change}, which these unready pods use`);
+  if (pods.length === 0) return;
+
+  throw new Error(
+    `${change}, which these pods still use: ${formatPods(pods)}. First delete their workloads, or give them another ` +
+      `token. ${fix} (${manual}). ${overrideHint}`,
+  );
+}
