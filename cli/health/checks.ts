@@ -24,6 +24,7 @@ export interface Observations extends QueryResults {
   readonly controller: AddOnHealth;
   readonly injection: AddOnHealth;
   readonly removedNodes: RemovedNodes;
+  readonly orphanedAclObjects: readonly string[];
   /** The differences between the catalog and the pods. */
   readonly registrations: readonly string[];
 }
@@ -158,6 +159,8 @@ export const toDoChecks: readonly Finder[] = [
   ({ observed }) => observed.controller.toDo,
   // Agents whose node has been removed (cluster/removed-nodes.ts)
   ({ observed }) => observed.removedNodes.toDo,
+  // ACL objects whose stack cannot be found (cluster/orphaned-acl-objects.ts)
+  ({ observed }) => observed.orphanedAclObjects,
   // The admission policies (add-ons/injection.ts)
   ({ observed }) => observed.injection.toDo,
   // Server pods that cannot be read (cluster/server-pods.ts)

@@ -1,3 +1,4 @@
+import { areAclsEnabled } from "../../lib/consul/migration/compatibility";
 import { Deployment, openServersDeployment } from "../deployment/deployment";
 import type { Finding } from "../report/finding";
 import { queryCaches } from "./add-ons/cache";
@@ -5,6 +6,7 @@ import type { Observations } from "./checks";
 import { queryControllers } from "./add-ons/controller";
 import { evaluateHealth, Status } from "./evaluate";
 import { queryInjection } from "./add-ons/injection";
+import { queryOrphanedAclObjects } from "./cluster/orphaned-acl-objects";
 import { queryServers } from "./cluster/query";
 import { queryRegistrations } from "./applications/query-registrations";
 import { queryRemovedNodes } from "./cluster/removed-nodes";
@@ -45,6 +47,9 @@ async function observe(deployment: Deployment, servers: Deployment, now: () => D
   const failedAgents = "failed" in responses.agents ? responses.agents.failed : [];
   // Reading the catalog needs a leader.
   const hasQuorum = evaluateQuorum(servers, responses.servers) === "held";
+  const { migration } = servers.settings;
+  const hasAcls = migration === undefined || areAclsEnabled(migration);
+  const orphanedAclObjects = hasQuorum && hasAcls ? queryOrphanedAclObjects(servers) : [];
 
   return {
     ...responses,
@@ -54,6 +59,7 @@ async function observe(deployment: Deployment, servers: Deployment, now: () => D
     controller: await controller,
     injection: await injection,
     rollout: await rollout,
+    orphanedAclObjects: await orphanedAclObjects,
     registrations: hasQuorum ? await queryRegistrations(deployment, servers) : [],
   };
 }

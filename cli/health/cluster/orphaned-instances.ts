@@ -38,5 +38,10 @@ export function formatOrphanedInstances(instances: readonly OrphanedInstance[]):
 
 function buildDeregisterCommand({ node, id }: OrphanedInstance): string {
   const body = shellQuote(JSON.stringify({ Node: node, ServiceID: id }));
-  return `${printTokenHeader} | curl -K - -X PUT -d ${body} "${apiAddress}/v1/catalog/deregister"`;
+  return formatApiCommand(`-X PUT -d ${body}`, "catalog/deregister");
+}
+
+/** A request with the management token, for a server's shell. @param options of curl */
+export function formatApiCommand(options: string, path: string): string {
+  return `${printTokenHeader} | curl -K - ${options} "${apiAddress}/v1/${path}"`;
 }

@@ -110,19 +110,35 @@ export const snapshotRules = ['acl = "write"', `key "${snapshotMetricsKey}" { po
 export interface StackName {
   readonly project: string;
   readonly stack: string;
+  /** The ID in the stack's state, which a rename keeps. */
+  readonly id?: string;
 }
 
 /**
- * Returns an ID that is unique among the stacks that share the servers. It hashes the full name rather than sanitizing
- * it, because two names may differ only by a dot.
+ * Returns the recorded ID, or else a hash of the name. Sanitizing the name would not do, because two names may differ
+ * only by a dot.
  */
-export function deriveStackId({ project, stack }: StackName): string {
-  return digest(`${project}/${stack}`).slice(0, 16);
+export function deriveStackId({ project, stack, id }: StackName): string {
+  return id ?? digest(`${project}/${stack}`).slice(0, 16);
 }
 
 /** Returns the owner label (see `aclOwners`) of the ACL objects that a stack creates for applications. */
 export function getGrantOwner(stackName: StackName): string {
   return `consul-alicloud:apps:${deriveStackId(stackName)}`;
+}
+
+/** Returns the stack ID of the first such label in a text. */
+export function findStackId(text: string): string | undefined {
+  return /consul-alicloud:apps:([0-9a-f]{16})/.exec(text)?.[1];
+}
+
+/** Reads the description of an ACL object. @returns undefined unless it ends with such a label */
+export function parseOwner(description: string): { subject: string; owner: Required<StackName> } | undefined {
+  const match = /^(.+), stack (.+), project ([\w.-]+) \[consul-alicloud:apps:([0-9a-f]{16})\]$/.exec(description);
+  if (match === null) return undefined;
+
+  const [, subject = "", stack = "", project = "", id = ""] = match;
+  return { subject, owner: { project, stack, id } };
 }
 
 export function buildGrantObjects(stackName: StackName, grants: readonly Grant[]): AclObject[] {

@@ -113,6 +113,7 @@ describe("evaluating the status of a deployment", () => {
     controller: healthyAddOn,
     injection: healthyAddOn,
     removedNodes: { names: [], toDo: [] },
+    orphanedAclObjects: [],
     registrations: [],
     servers: createProbedServers(sample).map(({ name, view }) => {
       const healthy: QueriedServer = {
@@ -885,7 +886,8 @@ describe("the status command", () => {
     const { code, stdout, stderr } = await runStatus(["prod-agents"]);
 
     equal(code, 0, stdout + stderr);
-    match(stdout, /^prod-agents \(datacenter \S+, servers in prod-servers\): healthy, 1 item to do\n/);
+    match(stdout, /^prod-agents \(datacenter \S+, servers in prod-servers\): healthy, 2 items to do\n/);
+    match(stdout, /^- cannot check for ACL tokens whose stack is gone: /m);
   });
 
   it("reports the recovery point, also if the replica is stale or unreadable, or the servers are gone", async () => {
