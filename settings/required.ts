@@ -1,6 +1,6 @@
 // Settings without a default: no value is safe for every stack, or the safe one would harm a stack that is deployed.
 
-import { pinnedVersion, recommendedVersion } from "../lib/consul/versions/releases";
+import { earlierDefaultVersion, recommendedVersion } from "../lib/consul/versions/releases";
 import { formatDocsPath } from "../lib/util/hints";
 import { formatPath, getValueAt, Path, replaceValueAt, ValidationIssue } from "./validation";
 
@@ -21,9 +21,9 @@ const requiredSettings: readonly RequiredSetting[] = [
   {
     path: ["version"],
     isRequired: (input) => getServerPlatform(input) !== "local",
-    deployedValue: pinnedVersion,
+    deployedValue: earlierDefaultVersion,
     lines: {
-      deployed: `\`consul:version: ${pinnedVersion}\``,
+      deployed: `\`consul:version: ${earlierDefaultVersion}\``,
       recommended: `${recommendedVersion}, which upgrades a deployed stack irreversibly`,
     },
     page: "reference/settings.md#choose-a-consul-version",

@@ -1,7 +1,7 @@
 // `snapshot verify --backups`. Its output goes to pipeline logs, so it has only IDs and counts.
 
 import { maxSnapshotAgeIntervals } from "../../../lib/snapshots/snapshots";
-import { officialSources, pinnedVersion } from "../../../lib/consul/versions/releases";
+import { officialSources, earlierDefaultVersion } from "../../../lib/consul/versions/releases";
 import { getNameOfStack } from "../../../lib/util/stack-reference";
 import { loadCloudConfig } from "../../../settings";
 import { backups as backupsSchema } from "../../../settings/backups";
@@ -56,7 +56,11 @@ export async function verifyBackups(
   const locations = listLocations(stackRef, config, options);
 
   // Not from the stack's mirror, which is usually reachable only inside its region.
-  const release = { ...officialSources, version: config["consul:version"] ?? pinnedVersion, downloadSha256: "" };
+  const release = {
+    ...officialSources,
+    version: config["consul:version"] ?? earlierDefaultVersion,
+    downloadSha256: "",
+  };
   const { binary } = await findConsul(release, { progress: showProgress });
 
   const results: Verification[] = [];

@@ -1,7 +1,10 @@
 // Known Consul releases and the features that they support. Sources are listed in docs/contributing/assumptions/consul.md.
 
-/** The version of a local cluster that does not set one, and of a stack that was deployed without one. */
+/** The version of a local cluster that does not set one. */
 export const pinnedVersion = "1.22.7";
+
+/** The version of a stack that was deployed without one, which releases up to 0.9.0 allowed. It must never change. */
+export const earlierDefaultVersion = "1.22.7";
 
 /** The version that new stacks set, and that warnings recommend. */
 export const recommendedVersion = "2.1.1";

@@ -7,7 +7,7 @@ import { isDeepStrictEqual } from "util";
 import { parse, stringify } from "yaml";
 import { programDir } from "../../../cli/project/paths";
 import { providerTools } from "../../../hack/tools/find";
-import { pinnedVersion, recommendedVersion } from "../../../lib/consul/versions/releases";
+import { earlierDefaultVersion, recommendedVersion } from "../../../lib/consul/versions/releases";
 import { copyStackFiles, removeAddOns } from "../project/project-files";
 import { withRequiredSettings } from "../project/required-settings";
 import { findToolOrSkip, skipFor } from "../runner/tools";
@@ -108,7 +108,7 @@ export class Project {
   ) {
     for (const path of [this.workDir, this.backend]) mkdirSync(path);
     this.installPlugins(realPlugins);
-    this.consulVersion = source === programDir ? recommendedVersion : pinnedVersion;
+    this.consulVersion = source === programDir ? recommendedVersion : earlierDefaultVersion;
     this.envVars = {
       PATH: `${this.pathDir}:${process.env.PATH}`,
       PULUMI_DISABLE_AUTOMATIC_PLUGIN_ACQUISITION: "true",
