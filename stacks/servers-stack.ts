@@ -20,7 +20,8 @@ export interface ServersStack {
 
 /** Reads the stack in consul:serversStack. If that exports no secrets, they come from its state. */
 export function readServersStack(stackName: string, { opts }: Scope): ServersStack {
-  const reference = new pulumi.StackReference(stackName, undefined, opts);
+  // A preview does not read a reference that depends on a resource which is yet to be created.
+  const reference = new pulumi.StackReference(stackName, undefined, { ...opts, dependsOn: [] });
   const exported = consulOutputs(reference);
   const { datacenter, retryJoin, serverNames, serverUrls, caCertificate, expiry, consulVersion } = exported;
 

@@ -7,7 +7,7 @@ import { InitReport } from "../../cli/commands/init/report";
 import { findOnPath } from "../../lib/util/executable";
 import { useCleanups } from "../support/runner/cleanup";
 import { elementAt } from "../support/harness/health";
-import { createAccount } from "../support/alicloud/account";
+import { addSecondCluster, createAccount } from "../support/alicloud/account";
 import { FakeAlicloud, startFakeAlicloud } from "../support/alicloud/server";
 import { Project, requirePulumi } from "../support/engine/project";
 import { itInFullRun } from "../support/runner/scope";
@@ -134,6 +134,19 @@ describe("init, with the Pulumi CLI", function () {
     await project.expectSuccess("pulumi up -s trial-servers --yes --skip-preview --non-interactive");
     match(await project.expectSuccess("pulumi preview -s trial-agents --non-interactive"), /DaemonSet/);
     await project.expectSuccess("pulumi destroy -s trial-servers --yes --skip-preview --non-interactive");
+  });
+
+  it("adds an agent stack to a stack that exists in the backend, and to no other", async () => {
+    addSecondCluster(fake.account);
+    const command = `${cli} init trial-b --join trial --cluster platform-b`;
+    await project.expectSuccess(`${init} trial --files-only`);
+    match(await project.expectFailure(command), /no stack named 'trial' found/);
+    deepEqual(listTrialFiles(), ["Pulumi.trial.yaml"]);
+
+    await project.expectSuccess("pulumi stack init trial");
+    match(await project.expectSuccess(command), /allowedCidrs\.nodes +10\.16\.8\.0\/24/);
+    deepEqual(await listStacks(), ["trial", "trial-b"]);
+    match(readStackFile("trial-b"), /^ {2}consul:serversStack: organization\/consul\/trial$/m);
   });
 
   it("leaves nothing behind if the second stack exists in the backend, and keeps that one", async () => {

@@ -14,6 +14,7 @@ const examples = formatExamples(
     "consul-alicloud init trial",
     "consul-alicloud init trial --region ap-southeast-5 --cluster my-cluster",
     "consul-alicloud init prod-sh --region cn-shanghai --cluster c0123456789abcdef --two-stacks",
+    "consul-alicloud init prod-b --join prod-agents --cluster my-new-cluster",
     "consul-alicloud init --pipelines github",
   ],
   "Exit codes: 0 created, 1 discovery or Pulumi failed, 2 invalid options or the stack exists, 130 interrupted.\n" +
@@ -40,6 +41,20 @@ export function createInitCommand(): Subcommand {
           ).choices(["dev", "staging", "prod"] as const),
         )
         .option("--two-stacks", "create <stack>-servers and <stack>-agents")
+        .addOption(
+          new Option(
+            "--join <stack>",
+            "create only an agent stack, for the servers of this stack. If it has agents, copy their settings",
+          ).conflicts([
+            "twoStacks",
+            "environment",
+            "datacenter",
+            "zones",
+            "instanceType",
+            "allowUnencryptedSystemDisk",
+            "pipelines",
+          ]),
+        )
         .option("--datacenter <name>", "name of the Consul datacenter (default: the stack name)")
         .option("--zones <zones>", "comma-separated zones to choose from", splitList)
         .option("--instance-type <type>", "instance type of the servers (default: one that is in stock)")

@@ -1,18 +1,18 @@
 import { existsSync, lstatSync, mkdirSync, readFileSync, rmdirSync, rmSync, writeFileSync } from "fs";
 import { dirname, join } from "path";
+import { getNameOfStack } from "../../../lib/util/stack-reference";
 import { UsageError } from "../../framework/command";
 import { showProgress } from "../../framework/output";
 import { projectDir } from "../../project/paths";
-import { Plan } from "./model";
 import { NewStack } from "./names";
 import { Pipelines } from "./pipelines/plan";
 import { installPackage, ProjectSetup } from "./project";
 import { InterruptedError } from "./prompt";
 import { Pulumi } from "./pulumi";
-import { renderStackFile } from "./render";
 
 export interface CreateArgs {
-  readonly plan: Plan;
+  /** @param serversStack the fully qualified name of the first stack */
+  readonly render: (role: NewStack["role"], serversStack: string) => string;
   readonly stacks: readonly [NewStack, ...NewStack[]];
   readonly project: ProjectSetup;
   readonly pipelines: Pipelines | undefined;
@@ -39,14 +39,21 @@ export function assertFilesAbsent(stacks: readonly NewStack[], project: ProjectS
 }
 
 /** The name that a stack gets on every backend except Pulumi Cloud, where the default is the user's organization. */
-function guessQualifiedName({ ref, name }: NewStack, project: string): string {
-  return `${ref.includes("/") ? ref.split("/")[0] : "organization"}/${project}/${name}`;
+export function guessQualifiedName(ref: string, project: string): string {
+  return `${ref.includes("/") ? ref.split("/")[0] : "organization"}/${project}/${getNameOfStack(ref)}`;
+}
+
+/** @throws if the stack does not exist */
+export async function readQualifiedName(pulumi: Pulumi, ref: string, project: string): Promise<string> {
+  const name = await pulumi(["stack", "--show-name", "--fully-qualify-stack-names", "--stack", ref]);
+  // An old self-managed backend has no organizations or projects.
+  return name.includes("/") ? name : guessQualifiedName(ref, project);
 }
 
 /** @param serversStack the fully qualified name of the server stack, if Pulumi has reported it */
-export function renderStackFiles({ plan, stacks, project }: CreateArgs, serversStack?: string): StackFile[] {
+export function renderStackFiles({ render, stacks, project }: CreateArgs, serversStack?: string): StackFile[] {
   return stacks.map(({ ref, file, role }) => {
-    const content = renderStackFile(plan, role, serversStack ?? guessQualifiedName(stacks[0], project.name));
+    const content = render(role, serversStack ?? guessQualifiedName(stacks[0].ref, project.name));
     return { name: ref, file, content };
   });
 }
@@ -100,12 +107,12 @@ async function createProject({ project, pulumi }: CreateArgs, undoSteps: Undo[])
 
 /** @returns the fully qualified name of the first stack */
 async function createEachStack(args: CreateArgs, undoSteps: Undo[], signal: AbortSignal): Promise<string> {
-  const { plan, stacks, project, pulumi, secretsProvider } = args;
-  let serversStack = guessQualifiedName(stacks[0], project.name);
+  const { render, stacks, project, pulumi, secretsProvider } = args;
+  let serversStack = guessQualifiedName(stacks[0].ref, project.name);
 
   for (const { ref, file, role } of stacks) {
     signal.throwIfAborted();
-    createFile(file, renderStackFile(plan, role, serversStack), undoSteps);
+    createFile(file, render(role, serversStack), undoSteps);
     if (pulumi === undefined) continue;
 
     showProgress(`creating the stack ${ref}`);
@@ -113,11 +120,7 @@ async function createEachStack(args: CreateArgs, undoSteps: Undo[], signal: Abor
     undoSteps.push(() => pulumi(["stack", "rm", ref, "--yes", "--preserve-config"]));
     moveConfigToEnd(join(projectDir, file));
 
-    if (role === "servers") {
-      const name = await pulumi(["stack", "--show-name", "--fully-qualify-stack-names", "--stack", ref]);
-      // An old self-managed backend has no organizations or projects.
-      if (name.includes("/")) serversStack = name;
-    }
+    if (role === "servers") serversStack = await readQualifiedName(pulumi, ref, project.name);
   }
 
   await pulumi?.(["stack", "select", stacks[0].ref]);

@@ -13,6 +13,7 @@ import { createAddressCheck, discoverNetwork } from "./network";
 import { findServersInVpc } from "./other-stacks";
 import { planPlacement } from "./placement";
 import { askChoice } from "./prompt";
+import { markSharedVswitches, warnAboutSharedVswitches } from "./shared-vswitches";
 
 export interface DiscoveryArgs {
   readonly api: CloudApi;
@@ -48,7 +49,7 @@ export async function discover({ api, stack, datacenter, options, interactive, w
   if (environment === "dev") warnAboutRamNames(datacenter, api.region, warn);
 
   showProgress(`inspecting ${cluster.vpcId}`, true);
-  const network = await discoverNetwork(api, cluster, warn);
+  const network = await markSharedVswitches(api, await discoverNetwork(api, cluster, warn), otherStacks, warn);
 
   showProgress("checking images, stock and addresses", true);
   const zones = [...new Set(network.vswitches.map(({ zone }) => zone))];
@@ -64,6 +65,7 @@ export async function discover({ api, stack, datacenter, options, interactive, w
     allowUnencrypted: createEncryptionQuestion(options.allowUnencryptedSystemDisk === true, interactive),
     warn,
   });
+  warnAboutSharedVswitches(servers, otherStacks, warn);
   return { region: api.region, environment, datacenter, network, hardware, servers, context: options.context };
 }
 

@@ -9,10 +9,20 @@ import { Streams, UsageError } from "../../framework/command";
 import { showProgress } from "../../framework/output";
 import { projectDir } from "../../project/paths";
 import { readProject } from "../../project/stack-file";
-import { assertFilesAbsent, createStacks, renderStackFiles } from "./create";
+import { renderAgentStackFile } from "./agent-config";
+import { AgentStackReport, buildAgentStackReport, discoverAgentStack, formatAgentStackReport } from "./agent-stack";
+import {
+  assertFilesAbsent,
+  CreateArgs,
+  createStacks,
+  guessQualifiedName,
+  readQualifiedName,
+  renderStackFiles,
+} from "./create";
 import { discover } from "./discover";
+import { readJoinedStack } from "./joined-stack";
 import { InitOptions, Plan, Warn } from "./model";
-import { chooseDatacenter, listNewStacks } from "./names";
+import { chooseDatacenter, listNewStacks, NewStack } from "./names";
 import { inspectBackend } from "./pipelines/backend";
 import { assertPipelinesAbsent, planPipelines, warnAboutInstallation, warnAboutUnlistedStack } from "./pipelines/plan";
 import { planProjectSetup } from "./project";
@@ -23,9 +33,9 @@ import { buildReport, formatFiles, formatReport, InitReport, listNextCommands, s
 
 /** @returns the exit code */
 export async function runInit(stack: string, options: InitOptions, write: Streams["write"]): Promise<number> {
-  let report: InitReport;
+  let report: InitReport | AgentStackReport;
   try {
-    report = await init(stack, options);
+    report = await (options.join === undefined ? init(stack, options) : initAgentStack(stack, options.join, options));
   } catch (error) {
     if (error instanceof InterruptedError) return 130;
     throw explainError(error as Error);
@@ -39,8 +49,13 @@ export async function runInit(stack: string, options: InitOptions, write: Stream
   }
 
   showWarnings(report.warnings);
-  write(options.dryRun ? formatFiles([...report.stacks, ...(report.pipelines?.files ?? [])]) : formatReport(report));
+  write(formatResult(report, options));
   return 0;
+}
+
+function formatResult(report: InitReport | AgentStackReport, { dryRun }: InitOptions): string {
+  if ("serversStack" in report) return dryRun ? formatFiles(report.stacks) : formatAgentStackReport(report);
+  return dryRun ? formatFiles([...report.stacks, ...(report.pipelines?.files ?? [])]) : formatReport(report);
 }
 
 async function init(stack: string, options: InitOptions): Promise<InitReport> {
@@ -51,9 +66,7 @@ async function init(stack: string, options: InitOptions): Promise<InitReport> {
   const stacks = listNewStacks(stack, twoStacks);
   const datacenter = chooseDatacenter(stack, options.datacenter);
   validateOptions(options, interactive);
-  const project = dryRun ? { name: readProject().name, files: {}, install: undefined } : planProjectSetup();
-  if (!dryRun) assertFilesAbsent(stacks, project);
-  const pulumi = dryRun || filesOnly ? undefined : await connectToPulumi(secretsProvider, interactive);
+  const { project, pulumi } = await prepareProject(stacks, options, interactive);
 
   const region = options.region ?? (await ask("Region of the ACK cluster", parseRegion));
   const api = createCloudApi(loadCloudConfig({ ...readProject().config, "alicloud:region": region }));
@@ -70,7 +83,8 @@ async function init(stack: string, options: InitOptions): Promise<InitReport> {
   const pipelines = forge && planPipelines({ forge, backend, offlinePreview }, projectDir, newStacks, warn);
   if (pipelines && !dryRun) assertPipelinesAbsent(pipelines, projectDir);
 
-  const args = { plan, stacks, project, pipelines, pulumi, secretsProvider };
+  const render = (role: NewStack["role"], serversStack: string): string => renderStackFile(plan, role, serversStack);
+  const args = { render, stacks, project, pipelines, pulumi, secretsProvider };
   const files = dryRun ? renderStackFiles(args) : await createStacks(args);
 
   if (pipelines) warnAboutInstallation(projectDir, warn);
@@ -78,6 +92,55 @@ async function init(stack: string, options: InitOptions): Promise<InitReport> {
 
   const next = listNextCommands(plan, stacks, options, project.install);
   return { ...buildReport(plan, files, warnings, next), pipelines };
+}
+
+async function initAgentStack(ref: string, joinedRef: string, options: InitOptions): Promise<AgentStackReport> {
+  const interactive = hasTerminal() && !options.json;
+  const stack: NewStack = { ...listNewStacks(ref, false)[0], role: "agents" };
+  const joined = readJoinedStack(joinedRef);
+
+  const region = parseRegion(joined.config["alicloud:region"] ?? options.region ?? "");
+  if ((options.region ?? region) !== region) {
+    throw new UsageError(`${joinedRef} is in ${region}, and its agents must be too. Pass --region ${region}`);
+  }
+
+  if (interactive) showProgress(`If ${joinedRef} has a passphrase, the new stack needs the same one.`);
+  const { project, pulumi } = await prepareProject([stack], options, interactive);
+  const serversStack =
+    joined.serversStack ??
+    (pulumi ? await readQualifiedName(pulumi, joinedRef, project.name) : guessQualifiedName(joinedRef, project.name));
+
+  const api = createCloudApi(loadCloudConfig({ ...joined.config, "alicloud:region": region }));
+  const warnings: string[] = [];
+  const warn: Warn = (message) => void warnings.push(message);
+  const plan = await discoverAgentStack(api, joined, options, interactive, warn);
+  warnAboutPrivateEndpoint({ ...plan, context: options.context }, warn);
+
+  const render = (): string => renderAgentStackFile(plan.config, joined, serversStack);
+  const args = {
+    render,
+    stacks: [stack] as const,
+    project,
+    pipelines: undefined,
+    pulumi,
+    secretsProvider: options.secretsProvider,
+  };
+  const files = options.dryRun ? renderStackFiles(args) : await createStacks(args);
+  warnAboutUnlistedStack(projectDir, warn);
+
+  return buildAgentStackReport(plan, { stack, files, serversStack, install: project.install }, options, warnings);
+}
+
+async function prepareProject(
+  stacks: readonly NewStack[],
+  { dryRun, filesOnly, secretsProvider }: InitOptions,
+  interactive: boolean,
+): Promise<Pick<CreateArgs, "project" | "pulumi">> {
+  if (dryRun) return { project: { name: readProject().name, files: {}, install: undefined }, pulumi: undefined };
+
+  const project = planProjectSetup();
+  assertFilesAbsent(stacks, project);
+  return { project, pulumi: filesOnly ? undefined : await connectToPulumi(secretsProvider, interactive) };
 }
 
 function validateOptions({ region, cluster, instanceType, zones }: InitOptions, interactive: boolean): void {
@@ -107,7 +170,7 @@ function validatePlan(plan: Plan): void {
   parseSettings(input, undefined, plan.region);
 }
 
-function warnAboutPrivateEndpoint({ network, context }: Plan, warn: Warn): void {
+function warnAboutPrivateEndpoint({ network, context }: Pick<Plan, "network" | "context">, warn: Warn): void {
   if (network.hasPublicEndpoint || context !== undefined) return;
 
   warn(

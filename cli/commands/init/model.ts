@@ -8,6 +8,7 @@ export interface InitOptions {
   readonly cluster?: string;
   readonly environment?: Environment;
   readonly twoStacks?: boolean;
+  readonly join?: string;
   readonly datacenter?: string;
   readonly zones?: readonly string[];
   readonly instanceType?: string;
@@ -30,6 +31,8 @@ export interface VSwitch {
   readonly usedBy: { readonly nodes: boolean; readonly pods: boolean };
   /** Whether a NAT gateway serves it. Undefined if that cannot be determined. */
   readonly reachesInternet: boolean | undefined;
+  /** Set if another stack's servers admit it, or may come to. It is excluded unless they admit the cluster's nodes anyway. */
+  readonly shared?: { readonly reason: string; readonly isExcluded: boolean } | undefined;
 }
 
 /** An ACK cluster and the VPC around it. */

@@ -113,7 +113,10 @@ function createZoneError(
 ): Error {
   const explain = (zone: string): string => {
     if (args.zones?.includes(zone) === false) return "not in --zones";
-    if (!usable.has(zone)) return "too few free addresses in its vSwitches. Create another vSwitch there";
+    if (!usable.has(zone)) {
+      const excluded = args.network.vswitches.find((vswitch) => vswitch.zone === zone && vswitch.shared?.isExcluded);
+      return `${excluded?.shared?.reason ?? "too few free addresses in its vSwitches"}. Create another vSwitch there`;
+    }
 
     const isInStock = choice?.offer.zones.includes(zone) ?? true;
     if (isInStock && !canEncryptSystemDisk(zone)) {

@@ -93,7 +93,7 @@ function renderServer({ name, vswitch, address }: Server): string[] {
   ];
 }
 
-function renderAgents({ network, context }: Plan): string[] {
+export function renderAgents({ network, context }: Pick<Plan, "network" | "context">): string[] {
   const ack = [
     `ackClusterId: ${quote(network.clusterId)}`,
     ...(network.hasPublicEndpoint ? [] : ["privateEndpoint: true"]),

@@ -59,24 +59,41 @@ export function buildReport(
   return { ok: true, stacks, ...settings, needsMirror: download || image, warnings, next, tryLocally };
 }
 
+type Placement = Pick<Plan, "region" | "network" | "servers">;
+
 /** @param install the command that installs what the project lacks, if anything */
 export function listNextCommands(
   plan: Plan,
   stacks: readonly NewStack[],
-  { filesOnly }: InitOptions,
+  options: InitOptions,
   install: InstallCommand | undefined,
 ): string[] {
   return [
-    ...(filesOnly && install !== undefined ? [formatInstallCommand(install)] : []),
-    ...(filesOnly ? stacks.map(({ ref }) => `pulumi stack init ${ref}`) : []),
+    ...listSetupCommands(stacks, options, install),
     ...stacks.flatMap((stack) => listMirrorCommands(plan, stack)),
+    ...listDeployCommands(plan, stacks),
+  ];
+}
+
+/** What `--files-only` leaves to the user. */
+export function listSetupCommands(
+  stacks: readonly NewStack[],
+  { filesOnly }: InitOptions,
+  install: InstallCommand | undefined,
+): string[] {
+  if (!filesOnly) return [];
+  return [...(install ? [formatInstallCommand(install)] : []), ...stacks.map(({ ref }) => `pulumi stack init ${ref}`)];
+}
+
+export function listDeployCommands(plan: Placement, stacks: readonly NewStack[]): string[] {
+  return [
     ...stacks.flatMap((stack) => [formatDoctorCommand(plan, stack), `pulumi up -s ${stack.ref}`]),
     ...stacks.slice(-1).map(({ ref }) => formatCommand("verify", ref)),
   ];
 }
 
 /** Which of Consul's default sources are out of reach. */
-function listNeededMirrors({ region, servers, network }: Plan): { download: boolean; image: boolean } {
+function listNeededMirrors({ region, servers, network }: Placement): { download: boolean; image: boolean } {
   const nodeVswitches = network.vswitches.filter(({ usedBy }) => usedBy.nodes);
   return {
     download: isMainlandChina(region) || servers.some(({ vswitch }) => vswitch.reachesInternet === false),
@@ -84,7 +101,7 @@ function listNeededMirrors({ region, servers, network }: Plan): { download: bool
   };
 }
 
-function listMirrorCommands(plan: Plan, { ref, role }: NewStack): string[] {
+export function listMirrorCommands(plan: Placement, { ref, role }: NewStack): string[] {
   const { download, image } = listNeededMirrors(plan);
   const destinations = [
     ...(download && role !== "agents" ? ["--to oss://BUCKET/consul"] : []),
@@ -93,7 +110,7 @@ function listMirrorCommands(plan: Plan, { ref, role }: NewStack): string[] {
   return destinations.length > 0 ? [formatCommand("mirror", `--stack ${ref} ${destinations.join(" ")}`)] : [];
 }
 
-function formatDoctorCommand(plan: Plan, { ref, role }: NewStack): string {
+function formatDoctorCommand(plan: Placement, { ref, role }: NewStack): string {
   const pullsFromMirror = listNeededMirrors(plan).image && role !== "servers";
   return formatCommand("doctor", pullsFromMirror ? `${ref} --pull-images` : ref);
 }

@@ -6,15 +6,15 @@ import { Server, VSwitch } from "./model";
 
 const serverCount = 3;
 
-/** Lower is better: first a route to the internet, then the least competition for addresses. */
-function rankVswitch({ reachesInternet, usedBy }: VSwitch): number {
-  return (reachesInternet === false ? 4 : 0) + (usedBy.pods ? 2 : 0) + (usedBy.nodes ? 1 : 0);
+/** Lower is better: first a route to the internet, then no other stack's trust, then the least competition for addresses. */
+function rankVswitch({ reachesInternet, shared, usedBy }: VSwitch): number {
+  return (reachesInternet === false ? 8 : 0) + (shared ? 4 : 0) + (usedBy.pods ? 2 : 0) + (usedBy.nodes ? 1 : 0);
 }
 
-/** Groups the vSwitches that have free addresses by zone. The best zone, and the best vSwitch of each, come first. */
+/** Groups the vSwitches that can take a server by zone. The best zone, and the best vSwitch of each, come first. */
 export function groupUsableVswitches(vswitches: readonly VSwitch[]): Map<string, VSwitch[]> {
   const ranked = vswitches
-    .filter(({ freeAddressCount }) => freeAddressCount > 0)
+    .filter(({ freeAddressCount, shared }) => freeAddressCount > 0 && !shared?.isExcluded)
     .sort(
       (a, b) => rankVswitch(a) - rankVswitch(b) || b.freeAddressCount - a.freeAddressCount || a.id.localeCompare(b.id),
     );

@@ -35,9 +35,9 @@ export const pulumiCommandGroups: readonly (readonly [string, ...string[]])[] = 
   ["pulumi state unprotect", "--yes"],
 ];
 
-/** Commands for other projects (`-C`) or backends, those that are only mentioned, and `destroy`, which has its own test. */
+/** Commands for other projects (`-C`) or backends, those that are only mentioned, and `destroy` and `stack rm`, which have their own tests. */
 const excludedPulumiCommand =
-  /^pulumi (.*-C |cancel|destroy|login|new|package add|stack (export$|history|import)|stack init$|state unprotect$|state delete)/;
+  /^pulumi (.*-C |cancel|destroy|login|new|package add|stack (export$|history|import|rm)|stack init$|state unprotect$|state delete)/;
 
 /** The network example has this output. */
 const networkExampleCommand = "pulumi stack output ackClusterId";

@@ -1,12 +1,12 @@
 import { readFileSync } from "fs";
 import { Account, createAccount, createPodRule } from "../alicloud/account";
-import { Cluster, nodeCidr, serverPlacements, vpcCidr } from "./cluster";
+import { nodeCidr, serverPlacements, SmallCluster, vpcCidr } from "./cluster";
 import { podCidr } from "./node";
 
 export const region = "ap-southeast-5";
 
 /** A healthy account whose VPC is the test network, and whose ACK cluster is the test cluster. */
-export function createClusterAccount({ kubectl, nodes }: Cluster): Account {
+export function createClusterAccount({ kubectl, nodes }: SmallCluster): Account {
   const account = createAccount(region);
   const [nodeVSwitch, ...others] = account.vswitches;
   const [vpc] = account.vpcs;

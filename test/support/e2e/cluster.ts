@@ -4,21 +4,24 @@ import { copyFile, mkdir, writeFile } from "fs/promises";
 import { tmpdir } from "os";
 import { join } from "path";
 import { logToStderr } from "../../../cli/tools/progress";
-import { eventually } from "../harness/health";
+import { elementAt, eventually } from "../harness/health";
+import { getSecondKubeconfig } from "../engine/kubernetes-config";
 import { buildTool } from "../../../hack/tools/build";
 import { buildExample } from "../../../hack/tools/examples";
 import { findTool } from "../../../hack/tools/find";
 import { resolveTestedConsul } from "../runner/consul-binary";
 import { createNetwork, getGateway, Network } from "../system/machine";
-import { apiServerPort, clusterDnsAddress, ControlPlane, startControlPlane } from "./control-plane";
+import { clusterDnsAddress, ControlPlane, startControlPlane } from "./control-plane";
 import { buildCoreDnsManifests } from "./coredns";
 import { forwardPort } from "./forward";
 import { writeImageArchive } from "./images";
 import { Kubectl } from "./kubectl";
-import { createNode, importImages, KubeNode } from "./node";
+import { createNode, importImages, KubeNode, NodeOptions } from "./node";
 
 export const vpcCidr = "10.18.0.0/16";
 export const nodeCidr = "10.18.1.0/24";
+/** The vSwitch of the second cluster's nodes. */
+export const secondNodeCidr = "10.18.8.0/24";
 
 /** Where the three ECS servers are, one in each zone. */
 export const serverPlacements = [1, 2, 3].map((n) => ({
@@ -28,6 +31,8 @@ export const serverPlacements = [1, 2, 3].map((n) => ({
 }));
 
 const initialNodeCount = 3;
+
+const vswitches = [nodeCidr, ...serverPlacements.map(({ vswitchCidr }) => vswitchCidr), secondNodeCidr];
 
 const getNodeAddress = (n: number): string => `10.18.1.${n}`;
 
@@ -70,55 +75,118 @@ export interface Cluster extends Pick<ControlPlane, "killApiServer"> {
   destroy(): Promise<void>;
 }
 
+/** A cluster of any size, in a network that it does not own. */
+export interface SmallCluster extends Pick<Cluster, "network" | "kubectl" | "killApiServer" | "describe"> {
+  readonly nodes: readonly KubeNode[];
+}
+
+interface Layout {
+  /** Of its directory in the sandbox. */
+  readonly name: string;
+  readonly nodeCidr: string;
+  readonly apiServerPort: number;
+  /** Including those that are started later. */
+  readonly placements: readonly NodeOptions[];
+}
+
+const firstLayout: Layout = { name: "cluster", nodeCidr, apiServerPort: 6443, placements: nodePlacements };
+
+const secondLayout: Layout = {
+  name: "second-cluster",
+  nodeCidr: secondNodeCidr,
+  apiServerPort: 6444,
+  placements: [1, 2].map((n) => ({
+    name: `ap-southeast-5.10.18.8.${n}`,
+    hostname: `second-${n}`,
+    address: `10.18.8.${n}`,
+    podSubnet: `10.244.${128 + n}.0/24`,
+  })),
+};
+
 /** Starts the cluster, and waits until its nodes and CoreDNS are ready. */
 export async function startCluster(): Promise<Cluster> {
-  const network = await createNetwork({ vswitches: [nodeCidr, ...serverPlacements.map((s) => s.vswitchCidr)] });
-  const { sandbox } = network;
-  const gateway = getGateway(nodeCidr);
-  const sharedDir = `${sandbox.directory}/cluster`;
+  const { started, destroy } = await inNetwork((site) => startLayout(site, firstLayout, initialNodeCount));
+  const { startNodes, nodes, ...cluster } = started;
 
-  const hostDir = mkdtempSync(join(tmpdir(), "consul-e2e-"));
-  const apiForward = await forwardPort(`/proc/${sandbox.pid}/ns/net`, gateway, apiServerPort);
+  const addTwoNodes = (): Promise<KubeNode[]> => startNodes(nodePlacements.slice(initialNodeCount));
+  return { ...cluster, nodes: nodes as [KubeNode, KubeNode, KubeNode], addTwoNodes, destroy };
+}
+
+/** Starts two clusters of two nodes, whose pods reach each other. */
+export async function startTwoClusters(): Promise<{
+  first: SmallCluster;
+  second: SmallCluster;
+  destroy: () => Promise<void>;
+}> {
+  const { started, destroy } = await inNetwork(async (site) => ({
+    first: await startLayout(site, firstLayout, 2),
+    second: await startLayout(site, secondLayout, 2),
+  }));
+  return { ...started, destroy };
+}
+
+interface Site {
+  readonly network: Network;
+  readonly hostDir: string;
+  readonly forwards: { close(): void }[];
+}
+
+/** Creates the network, and removes it again if `start` fails. */
+async function inNetwork<T>(start: (site: Site) => Promise<T>): Promise<{ started: T; destroy: () => Promise<void> }> {
+  const network = await createNetwork({ vswitches });
+  const site: Site = { network, hostDir: mkdtempSync(join(tmpdir(), "consul-e2e-")), forwards: [] };
   const destroy = async (): Promise<void> => {
-    apiForward.close();
+    for (const forward of site.forwards) forward.close();
     await network.destroy();
-    rmSync(hostDir, { recursive: true, force: true });
+    rmSync(site.hostDir, { recursive: true, force: true });
   };
 
   try {
-    await mkdir(`${sandbox.root}${sharedDir}/bin`, { recursive: true });
-    const [{ killApiServer, renderKubeconfig }] = await Promise.all([
-      startControlPlane(sandbox, sharedDir, gateway),
-      writeNodeFiles(`${sandbox.root}${sharedDir}`).then(() => importImages({ sandbox, sharedDir })),
-    ]);
-
-    const kubectl = new Kubectl(await findTool("kubectl"), join(hostDir, "kubeconfig"));
-    await writeFile(kubectl.kubeconfigFile, renderKubeconfig(`https://127.0.0.1:${apiForward.port}`), { mode: 0o600 });
-
-    const nodeNetwork = { sandbox, bridge: "vsw0", gateway, sharedDir, nodes: nodePlacements };
-    const startNodes = async (placements: typeof nodePlacements): Promise<KubeNode[]> => {
-      const created = await Promise.all(placements.map((placement) => createNode(nodeNetwork, placement)));
-      for (const node of created) await node.powerOn();
-      for (const node of created) await waitForNode({ kubectl }, node, "Ready");
-      return created;
-    };
-    const nodes = (await startNodes(nodePlacements.slice(0, initialNodeCount))) as [KubeNode, KubeNode, KubeNode];
-
-    await kubectl.apply(...buildCoreDnsManifests(nodes[0].name));
-    await kubectl.waitForRollout("kube-system", "deployment/coredns");
-    return {
-      network,
-      nodes,
-      kubectl,
-      killApiServer,
-      addTwoNodes: () => startNodes(nodePlacements.slice(initialNodeCount)),
-      describe: () => describeCluster(kubectl),
-      destroy,
-    };
+    return { started: await start(site), destroy };
   } catch (error) {
     await destroy();
     throw error;
   }
+}
+
+async function startLayout(
+  { network, hostDir, forwards }: Site,
+  { name, nodeCidr, apiServerPort, placements }: Layout,
+  nodeCount: number,
+): Promise<SmallCluster & { startNodes: (placements: readonly NodeOptions[]) => Promise<KubeNode[]> }> {
+  const { sandbox } = network;
+  const gateway = getGateway(nodeCidr);
+  const sharedDir = `${sandbox.directory}/${name}`;
+
+  const apiForward = await forwardPort(`/proc/${sandbox.pid}/ns/net`, gateway, apiServerPort);
+  forwards.push(apiForward);
+
+  await mkdir(`${sandbox.root}${sharedDir}/bin`, { recursive: true });
+  const [{ killApiServer, renderKubeconfig }] = await Promise.all([
+    startControlPlane(sandbox, sharedDir, gateway, apiServerPort),
+    writeNodeFiles(`${sandbox.root}${sharedDir}`).then(() => importImages({ sandbox, sharedDir })),
+  ]);
+
+  // The fake providers find the second cluster's kubeconfig beside that of the first.
+  const kubeconfig = join(hostDir, "kubeconfig");
+  const kubectl = new Kubectl(
+    await findTool("kubectl"),
+    name === firstLayout.name ? kubeconfig : getSecondKubeconfig(kubeconfig),
+  );
+  await writeFile(kubectl.kubeconfigFile, renderKubeconfig(`https://127.0.0.1:${apiForward.port}`), { mode: 0o600 });
+
+  const nodeNetwork = { sandbox, bridge: `vsw${vswitches.indexOf(nodeCidr)}`, gateway, sharedDir, nodes: placements };
+  const startNodes = async (selected: readonly NodeOptions[]): Promise<KubeNode[]> => {
+    const created = await Promise.all(selected.map((placement) => createNode(nodeNetwork, placement)));
+    for (const node of created) await node.powerOn();
+    for (const node of created) await waitForNode({ kubectl }, node, "Ready");
+    return created;
+  };
+  const nodes = await startNodes(placements.slice(0, nodeCount));
+
+  await kubectl.apply(...buildCoreDnsManifests(elementAt(nodes).name));
+  await kubectl.waitForRollout("kube-system", "deployment/coredns");
+  return { network, nodes, kubectl, killApiServer, startNodes, describe: () => describeCluster(kubectl) };
 }
 
 export async function waitForNode(

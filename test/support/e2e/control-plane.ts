@@ -9,7 +9,6 @@ import { createClusterCertificate } from "../fixtures/cluster-certificate";
 import { goEnv } from "../runner/go-runtime";
 import { findChild, SandboxContext } from "../system/machine";
 
-export const apiServerPort = 6443;
 export const clusterDnsAddress = "172.21.0.10";
 const serviceCidr = "172.21.0.0/16";
 const apiServiceAddress = "172.21.0.1";
@@ -24,12 +23,15 @@ export interface ControlPlane {
 /**
  * Starts the control plane, and writes an administrator's kubeconfig to `directory`. Its processes end with the sandbox.
  * @param directory a path in the sandbox, for keys, data and logs
+ * @param port of the API server. Each control plane of a sandbox needs its own.
  */
 export async function startControlPlane(
   sandbox: SandboxContext,
   directory: string,
   address: string,
+  port: number,
 ): Promise<ControlPlane> {
+  const [etcdUrl, etcdPeerUrl] = [10_000, 20_000].map((offset) => `http://127.0.0.1:${port + offset}`);
   const onHost = `${sandbox.root}${directory}`;
   const [key, certificate, kubeconfig] = [`${directory}/key`, `${directory}/certificate`, `${directory}/kubeconfig`];
   const caFile = `${directory}/ca`;
@@ -42,7 +44,7 @@ export async function startControlPlane(
   const ca = btoa(serving.ca);
   const token = randomBytes(16).toString("hex");
   await writeFile(`${onHost}/tokens`, `${token},admin,1,system:masters\n`);
-  await writeFile(`${sandbox.root}${kubeconfig}`, renderKubeconfig(`https://${address}:${apiServerPort}`, ca, token));
+  await writeFile(`${sandbox.root}${kubeconfig}`, renderKubeconfig(`https://${address}:${port}`, ca, token));
 
   const start = async (tool: Parameters<typeof findTool>[0], args: readonly string[]): Promise<ChildProcess> => {
     const argv = [...sandbox.nsenterArgs, "--", await findTool(tool), ...args];
@@ -55,7 +57,8 @@ export async function startControlPlane(
   };
 
   const apiServerArgs = [
-    "--etcd-servers=http://127.0.0.1:2379",
+    `--etcd-servers=${etcdUrl}`,
+    `--secure-port=${port}`,
     `--advertise-address=${address}`,
     `--tls-cert-file=${certificate}`,
     `--tls-private-key-file=${key}`,
@@ -75,13 +78,18 @@ export async function startControlPlane(
     await sandbox.runInSandbox(
       'for _ in $(seq 600); do curl -sf --noproxy "*" --cacert "$1" "$2" && exit; sleep 0.3; done; tail "$3" >&2; exit 1',
       caFile,
-      `https://${address}:${apiServerPort}/readyz`,
+      `https://${address}:${port}/readyz`,
       `${directory}/kube-apiserver.log`,
     );
     return child;
   };
 
-  await start("etcd", [`--data-dir=${directory}/etcd`]);
+  await start("etcd", [
+    `--data-dir=${directory}/etcd`,
+    `--listen-client-urls=${etcdUrl}`,
+    `--advertise-client-urls=${etcdUrl}`,
+    `--listen-peer-urls=${etcdPeerUrl}`,
+  ]);
   // The controller manager exits if the API server is not up within ten seconds.
   let apiServer = await startApiServer();
 

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "timers/promises";
 import { unwrapSecrets } from "../../../cli/offline/secret-values";
-import type { ProviderConfig } from "../engine/kubernetes-config";
+import { ProviderConfig, selectKubeconfig } from "../engine/kubernetes-config";
 import { deletesWithoutWaiting, isPatch } from "../engine/kubernetes-objects";
 import { FakeKubernetesProvider } from "../engine/provider";
 import { getType, Provider } from "../engine/provider-service";
@@ -60,7 +60,8 @@ async function waitUntilReady(
 
 /** @param env the plugin's environment, with the paths KUBECTL and KUBECONFIG */
 export function createKubectlProvider(env: NodeJS.ProcessEnv): Provider {
-  const kubectl = new Kubectl(env.KUBECTL ?? "", env.KUBECONFIG ?? "");
+  const { KUBECTL: binary = "", KUBECONFIG: kubeconfig = "" } = env;
+  let kubectl = new Kubectl(binary, kubeconfig);
   const fake = new FakeKubernetesProvider(env);
   let config: ProviderConfig = {};
 
@@ -70,6 +71,7 @@ export function createKubectlProvider(env: NodeJS.ProcessEnv): Provider {
     env: fake.env,
     configure(newConfig) {
       config = newConfig;
+      kubectl = new Kubectl(binary, selectKubeconfig(kubeconfig, config));
       fake.configure(config);
     },
     invoke: (token) => fake.invoke(token),

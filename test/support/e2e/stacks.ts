@@ -13,7 +13,7 @@ import { addPulumiToPath } from "../engine/pulumi-cli";
 import { packTrackedFiles } from "../project/package";
 import { Machine } from "../system/machine";
 import { createClusterAccount } from "./account";
-import { Cluster } from "./cluster";
+import { SmallCluster } from "./cluster";
 import { RegionApi } from "./region-api";
 
 export type StackConfig = Readonly<Record<string, unknown>>;
@@ -55,7 +55,7 @@ export interface StacksOptions {
 
 /** @param machines back the stacks' ECS instances of the same name. Others are created on demand. */
 export async function createStacks(
-  cluster: Cluster,
+  cluster: SmallCluster,
   machines: readonly Machine[],
   { withKubectl = true, fromTarball = false, withRealProvider = false }: StacksOptions = {},
 ): Promise<Stacks> {

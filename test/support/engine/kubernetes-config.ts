@@ -25,6 +25,20 @@ function findActiveCluster(config: ProviderConfig): object | undefined {
   return clusters?.find(({ name }) => name === context?.cluster)?.cluster;
 }
 
+/** Where a test with two clusters keeps the kubeconfig of the second one. */
+export function getSecondKubeconfig(firstFile: string): string {
+  return `${firstFile}.second`;
+}
+
+/** Returns the kubeconfig file of the test's cluster that a provider is configured for. */
+export function selectKubeconfig(firstFile: string, config: ProviderConfig): string {
+  const kubeconfig = getSecondKubeconfig(firstFile);
+  const isSecond =
+    existsSync(kubeconfig) &&
+    isDeepStrictEqual(findActiveCluster({ kubeconfig }), findActiveCluster({ kubeconfig: config.kubeconfig }));
+  return isSecond ? kubeconfig : firstFile;
+}
+
 /** Lists the inputs that have changed, and those that replace the provider with all its objects. */
 export function diffConfig(olds: ProviderConfig, news: ProviderConfig): { diffs: string[]; replaces: string[] } {
   const diffs = Object.keys({ ...olds, ...news }).filter((key) => !isDeepStrictEqual(olds[key], news[key]));

@@ -26,7 +26,7 @@ export interface Provider extends Operations {
   diff(id: string, urn: string, olds: object, news: object, ignoreChanges: string[]): Promise<sdk.DiffResult>;
   read(id: string, urn: string, outputs: object, inputs: object): Promise<sdk.ReadResult & { inputs?: object }>;
   update(id: string, urn: string, olds: object, news: object, ignoreChanges: string[]): Promise<sdk.UpdateResult>;
-  invoke(token: string): Promise<sdk.InvokeResult>;
+  invoke(token: string, args: object): Promise<sdk.InvokeResult>;
 }
 
 /** A create or an update that has failed halfway. The engine stores these outputs. */
@@ -102,7 +102,7 @@ function createHandlers(provider: Provider, stderr: NodeJS.WritableStream): Part
     }),
 
     invoke: toHandler(async (request) => {
-      const result = await provider.invoke(request.getTok());
+      const result = await provider.invoke(request.getTok(), fromStruct(request.getArgs()));
       return new proto.InvokeResponse().setReturn(toStruct(result.outputs));
     }),
 

@@ -3,6 +3,8 @@
 import { randomBytes } from "crypto";
 import { readFile } from "fs/promises";
 import { setTimeout as sleep } from "timers/promises";
+import { secondCluster } from "../../alicloud/account";
+import { getSecondKubeconfig } from "../kubernetes-config";
 import { getType, PartialFailure, Provider } from "../provider-service";
 import { getPluginVersion } from "../pulumi-cli";
 import { detachDisk, readRegion, throwIfCallFails, updateRegion } from "../region";
@@ -30,12 +32,13 @@ export function createAlicloudProvider(env: NodeJS.ProcessEnv): Provider {
     env,
     configure: () => undefined,
 
-    async invoke(token) {
+    async invoke(token, args) {
       const file = env.ACK_KUBECONFIG_FILE;
       if (token !== getClusterCredential || file === undefined) {
         throw new Error(`the fake provider cannot invoke ${token}`);
       }
-      return { outputs: { kubeConfig: await readFile(file, "utf8") } };
+      const isSecond = (args as { clusterId?: string }).clusterId === secondCluster.id;
+      return { outputs: { kubeConfig: await readFile(isSecond ? getSecondKubeconfig(file) : file, "utf8") } };
     },
 
     check: (urn, _olds, news) => Promise.resolve(checkInputs(getSchema(getType(urn)), news as Properties)),

@@ -35,7 +35,7 @@ describe("doctor, for the agent stack of a second cluster", function () {
     getFake().account = account = createHealthyAccount();
 
     const { servers, cluster, agents, datacenter, ...common } = createStackSettings(account);
-    const agentStack = { ...common, serversStack: "organization/consul/servers", apps };
+    const agentStack = { ...common, serversStack: "organization/consul/servers", apps, springDiscovery: "none" };
     stacks = {
       servers: { ...common, datacenter, servers: { ...servers, allowedCidrs: { nodes: allCidrs, api: allCidrs } } },
       first: { ...agentStack, cluster, agents },
@@ -94,7 +94,7 @@ describe("doctor, for the agent stack of a second cluster", function () {
 
     it("warns if the API is open only because the server stack has applications of its own", () => {
       const { cluster, agents } = stacks.first;
-      Object.assign(stacks.servers, { cluster, agents, apps });
+      Object.assign(stacks.servers, { cluster, agents, apps, springDiscovery: "none" });
       stacks.servers.servers.allowedCidrs = { nodes: allCidrs };
       return expectProblems(0, /^warn allowed-cidrs: .* only while .* to \S+\.api in .*$/, "first");
     });

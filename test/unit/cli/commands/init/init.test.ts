@@ -7,6 +7,7 @@ import { join } from "path";
 import { runDoctor } from "../../../../../cli/commands/doctor/doctor";
 import { kubernetesCheckIds } from "../../../../../cli/commands/doctor/kubernetes";
 import { readTarget } from "../../../../../cli/commands/doctor/read-target";
+import type { AgentStackReport } from "../../../../../cli/commands/init/agent-stack";
 import { createInitCommand } from "../../../../../cli/commands/init/command";
 import { InitReport } from "../../../../../cli/commands/init/report";
 import { preview } from "../../../../../cli/commands/preview/preview";
@@ -14,7 +15,15 @@ import { programDir } from "../../../../../cli/project/paths";
 import { readStackFile } from "../../../../../cli/project/stack-file";
 import { recommendedVersion } from "../../../../../lib/consul/versions/releases";
 import { elementAt } from "../../../../support/harness/health";
-import { Account, ackClusterId, createAccount, createImage, imageId } from "../../../../support/alicloud/account";
+import {
+  Account,
+  ackClusterId,
+  addSecondCluster,
+  createAccount,
+  createImage,
+  imageId,
+  secondCluster,
+} from "../../../../support/alicloud/account";
 import { useFakeAlicloud } from "../../../../support/alicloud/hooks";
 import { usePublicSites } from "../../../../support/fakes/public-sites";
 import { buildAckNode } from "../../../../support/fixtures/nodes";
@@ -376,6 +385,137 @@ describe("init", function () {
       match(JSON.stringify(nodes), /10\.16\.190\.28/);
       equal((await init()).servers[0]?.address, "10.16.190.27");
       await expectError(2, /already has the datacenter/, "trial", "--datacenter", config["consul:datacenter"] ?? "");
+    });
+  });
+
+  /** Puts the account's cluster into the VPC of a stack file of this repository. */
+  function useVpcOf(stack: string): void {
+    const { vpcId } = JSON.parse(readStackFile(stack).config["consul:servers"] ?? "") as { vpcId: string };
+    for (const item of [...account.vswitches, ...account.clusters, ...account.snatEntries]) item.vpcId = vpcId;
+  }
+
+  describe("in a VPC with another environment", () => {
+    const listVswitches = ({ servers }: InitReport) => servers.map(({ vswitchId }) => vswitchId);
+
+    // The servers of prod-servers admit 10.18.0.0/16.
+    it("keeps the servers out of the vSwitches that its servers admit", async () => {
+      const own = account.vswitches.map(({ id }) => id);
+      for (const zone of [0, 1, 2]) addVswitch(zone, `vsw-prod${zone}`, `10.18.${zone}.0/24`);
+      useVpcOf("prod-servers");
+
+      const report = await init("staging-b");
+      deepEqual({ vswitches: listVswitches(report), warnings: report.warnings }, { vswitches: own, warnings: [] });
+    });
+
+    it("does not take such a vSwitch for the third zone", async () => {
+      getVswitch(2).cidr = "10.18.2.0/24";
+      elementAt(getCluster().nodePools).vswitchIds.pop();
+      useVpcOf("prod-servers");
+
+      await expectError(1, /5c: the servers of prod-servers admit vsw-\w+\. Create another vSwitch there/, "prod-b");
+      equal(listZones(await init("staging-b")), "aba");
+    });
+
+    it("keeps them out of the node vSwitches of a cluster that has no stack here", async () => {
+      addSecondCluster(account);
+
+      deepEqual(
+        listVswitches(await init()),
+        account.vswitches.slice(0, 3).map(({ id }) => id),
+      );
+    });
+
+    it("prefers another vSwitch and otherwise warns, if its servers admit this cluster's nodes too", async () => {
+      for (const zone of [0, 1, 2]) getVswitch(zone).cidr = `10.18.${zone}.0/24`;
+      addVswitch(0, "vsw-admitted", "10.18.64.0/24");
+      addVswitch(0, "vsw-apart", "10.19.0.0/24");
+      useVpcOf("prod-servers");
+
+      const report = await init();
+      equal(listVswitches(report)[0], "vsw-apart");
+      match(report.warnings.join("\n"), /^the servers of prod-servers admit consul-2, consul-3, /);
+    });
+  });
+
+  describe("--join", () => {
+    async function joinStack(stack: string, ...options: string[]): Promise<AgentStackReport> {
+      const report = (await init("prod-b", "--join", stack, "--cluster", secondCluster.name, ...options)) as unknown;
+      return report as AgentStackReport;
+    }
+
+    beforeEach(() => {
+      useRegion("cn-shanghai", ["l", "m", "n"]);
+      addSecondCluster(account).kubeconfig = getCluster().kubeconfig;
+      useVpcOf("prod-servers");
+    });
+
+    it("copies an agent stack, except what belongs to its cluster", async () => {
+      const { warnings } = await joinStack("prod-agents");
+      const original = (key: string): object =>
+        JSON.parse(readStackFile("prod-agents").config[`consul:${key}`] ?? "") as object;
+
+      deepEqual(
+        Object.keys(readStackFile("prod-b", directory).config).sort(),
+        Object.keys(readStackFile("prod-agents").config).sort(),
+      );
+      deepEqual(
+        ["apps", "cluster", "agents", "logins", "dns"].map((key) => readBlock("prod-b", key)),
+        [
+          original("apps"),
+          { ackClusterId: secondCluster.id },
+          { ...original("agents"), nodeSecurityGroupId: secondCluster.securityGroupId },
+          { ...original("logins"), apiServer: getCluster().privateEndpoint },
+          { coredns: "patch" },
+        ],
+      );
+      match(warnings.join("\n"), /^consul:dns.clusterIp is not copied.* 172\.21\.0\.0\/20$/);
+      deepEqual((await preview("prod-b", undefined, directory)).violations, []);
+    });
+
+    it("says what the server stack must admit, and to update it first", async () => {
+      const { serversStack, missingCidrs, next } = await joinStack("prod-agents");
+
+      equal(serversStack, "organization/consul/prod-servers");
+      deepEqual(missingCidrs, { nodes: [secondCluster.nodeCidr], api: [secondCluster.nodeCidr] });
+      match(
+        next.join("\n"),
+        /^pulumi up -s prod-servers\n.*doctor -- prod-b.*\npulumi up -s prod-b\n.*verify -- prod-b$/,
+      );
+
+      getVswitch(3).cidr = "10.18.8.0/24";
+      deepEqual((await joinStack("prod-agents")).missingCidrs, { nodes: [], api: [] });
+    });
+
+    it("writes the usual agents for a server stack", async () => {
+      const { next } = await joinStack("acme/prod-servers");
+
+      equal(readStackFile("prod-b", directory).config["consul:serversStack"], "acme/consul/prod-servers");
+      match(JSON.stringify(readBlock("prod-b", "agents")), /"cache":\{"enabled":true\}.*"nodeSecurityGroupId"/);
+      match(next.join("\n"), /mirror -- --stack prod-b --image/);
+      deepEqual((await preview("prod-b", undefined, directory)).violations, []);
+    });
+
+    it("leaves the servers' settings in a stack that has both", async () => {
+      useRegion("cn-hangzhou", ["j", "k", "i"]);
+      addSecondCluster(account).kubeconfig = getCluster().kubeconfig;
+      const { warnings } = await joinStack("prod");
+
+      deepEqual(
+        ["servers", "backups"].map((key) => readBlock("prod-b", key)),
+        [null, null],
+      );
+      ok(readBlock("prod-b", "apps"));
+      match(warnings.join("\n"), /Connect the two VPCs/);
+      deepEqual((await preview("prod-b", undefined, directory)).violations, []);
+    });
+
+    it("rejects an unknown stack, servers in pods, another region, and a cluster that has agents", async () => {
+      await expectError(2, /no stack file for missing/, "prod-b", "--join", "missing");
+      await expectError(2, /dev has no servers on ECS/, "prod-b", "--join", "dev");
+      await expectError(2, /Pass --region cn-hangzhou/, "prod-b", "--join", "prod");
+
+      getCluster().id = "c1111111111111111111111111111111";
+      await expectError(2, /prod-agents already has agents in platform/, "prod-b", "--join", "prod-servers");
     });
   });
 
