@@ -29,7 +29,7 @@ describe("docs/reference/versions.md", () => {
     CoreDNS: { supported: [findVersion("cli/commands/doctor/checks/cluster.ts", 'minCoreDnsVersion = "')], tested: [] },
     "Pulumi CLI": { supported: [findVersion("stacks/consul.ts", 'requirePulumiVersion(">=')], tested: [pulumiVersion] },
     "Pulumi SDK": { supported: [peerDependencies["@pulumi/pulumi"].replace("^", "")], tested: [sdk.version] },
-    Node: { supported: [engines.node.replace(">=", "")], tested: [] },
+    Node: { supported: engines.node.replace(/[\^>=]/g, "").split(" || "), tested: [] },
   };
 
   it("agrees with the READMEs on Consul's versions", () => {
