@@ -3,8 +3,8 @@
 // Pulumi's dependency graph decides when each step runs. Only this file may import the modules in changes/. `npm run
 // expected` generates the table in docs/contributing/update-steps.md from each step's `title`, `when` and `lock`.
 //
-// Server pods, the local cluster and the commands each order their servers themselves. On ECS, Pulumi's graph holds the
-// order, so a driver for all four would be a second scheduler.
+// Server pods, the local cluster and the commands each order their servers themselves. On ECS, `createServersInOrder`
+// registers one instance at a time, and Pulumi calls its hooks, so a driver for all four would be a second scheduler.
 
 import { applyServerAcl, syncGrantsWithRetry } from "./changes/acl";
 import { failJobsWithoutImages, reloadAgents, rollOutPods, validateAgentPod } from "./changes/agents";
