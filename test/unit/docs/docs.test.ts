@@ -133,7 +133,9 @@ describe("documents and comments", () => {
     const top = "cli|components|docs|examples|hack|lib|local|monitoring|plugin|policy|settings|stacks|test";
     const path = new RegExp(`(?<![\\w./@-])(?:${top})/[\\w./-]+\\.(?:ts|js|sh|py|md|yaml|json)\\b`, "g");
     const comment = /^\s*(?:\/\/|\*|\/\*|#)|\s\/\/ /;
-    const mentions = listProseFiles().flatMap((file) =>
+    // The changelog also names files that a release has deleted.
+    const files = listProseFiles().filter((file) => file !== "CHANGELOG.md");
+    const mentions = files.flatMap((file) =>
       read(file)
         .split("\n")
         .filter((line) => file.endsWith(".md") || comment.test(line))
