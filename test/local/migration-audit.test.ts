@@ -137,13 +137,15 @@ describe("auditing a cluster that allows by default", function () {
     const apps = Array.from({ length: 200 }, (_, i) => `app-${i}-api`);
     await mapConcurrently(apps, 16, async (name) => {
       await register(name);
+      const external = { Node: "database", Address: "192.0.2.2", NodeMeta: { "external-node": "true" } };
+      await api.put("catalog/register", { ...external, Service: { Service: `database-of-${name}` } });
       await createToken(name, `service "${name}" { policy = "write" }`);
     });
     const after = await auditThroughProxy();
 
     deepEqual(after.withoutToken, before.withoutToken);
-    // One reads the token, one checks its services, and one checks those that have no token.
-    ok(after.requests - before.requests < 3.5 * apps.length, `${after.requests} requests`);
+    // Three for each token, one for each external service, and fewer than two for the first batch of 50 tokens.
+    ok(after.requests - before.requests < 6 * apps.length, `${after.requests} requests`);
   });
 
   it("reports that it cannot know if only a token for all services covers a service", async () => {

@@ -164,46 +164,64 @@ remove_writable_services() {
   mv remaining services
 }
 
+# Writes the file `instances`: the instances of `services` that need a token, and whether their node has an agent.
+# Writes the services that cannot be looked up to `unlisted`. Fails if any other lookup fails.
+list_instances() {
+  : >instances
+  # The instances of a name with a backslash or a control character cannot be looked up.
+  sed 's/%/%25/g; s/ /%20/g; s/#/%23/g; s/?/%3F/g; s/&/%26/g; s/</%3C/g; s/>/%3E/g; s/\\"/%22/g; /\\/d' services >paths
+  sed -n 'h; s/\\"//g; /\\/{g; p;}' services >unlisted
+  [ -s paths ] || return 0
+
+  while read -r name; do format_request "catalog/service/$name" "$management_token"; done <paths | send_requests || :
+
+  # Nor can those of a name that Consul rejects or redirects in a URL, such as one with a full-width space.
+  sed -n 's/.* \([0-9][0-9][0-9]\)$/\1/p' responses >statuses
+  sed 'h; s/\\"//g; /\\/d; g' services | awk '(getline status <"statuses") > 0 && status ~ /^(30.|400)$/' >>unlisted
+
+  response_rows ServiceName Node ServiceID NodeMeta.external-node NodeMeta.external-source ServiceMeta.external-source \
+    >all-instances || give_up 'unexpected response from the server'
+
+  # Only a node with an agent has this check. While requests need no token, an application may use the catalog directly.
+  api_rows 'health/state/any?filter=CheckID%3D%3DserfHealth' '*' Node >members || give_up 'cannot list the agents'
+  awk -F '\t' -v OFS='\t' -v anonymous_writes="$anonymous_writes" '
+    FILENAME == "members" { has_agent[tolower($0)]; next }
+    !(tolower($2) in has_agent) && anonymous_writes != "true" { next }
+    $4 == "true" || $5 == "kubernetes" || $6 == "kubernetes" { next }
+    { print $1, $2, $3, (tolower($2) in has_agent) }' members all-instances >instances
+
+  [ -s statuses ] && ! grep -Eqv '^(200|30.|400)$' statuses
+}
+
+remove_external_services() {
+  list_instances || return 0
+
+  awk -F '\t' '
+    FILENAME != "services" { may_need_token[tolower($1)]; next }
+    tolower($0) in may_need_token' instances unlisted services >remaining
+  mv remaining services
+}
+
 : >wildcard
 plan_named_services distinct-tokens "$fixed_checks"
 remove_writable_services
 
 for batch in tokens-*; do
+  # Every batch would check them in vain. Finding them costs about as much as one batch.
+  if [ "$batch" = tokens-1 ]; then remove_external_services; fi
   if [ ! -e "$batch" ] || [ ! -s services ]; then break; fi
 
   plan_all_services "$batch" "$fixed_checks"
   remove_writable_services
 done
-[ -s services ] || exit 0
 
-# The instances of a name with a backslash or a control character cannot be looked up.
-sed 's/%/%25/g; s/ /%20/g; s/#/%23/g; s/?/%3F/g; s/&/%26/g; s/</%3C/g; s/>/%3E/g; s/\\"/%22/g; /\\/d' services >paths
-if [ "$anonymous_writes" = true ]; then sed -n 'h; s/\\"//g; /\\/{g; s/^/without-token /p;}' services; fi
-[ -s paths ] || exit 0
-
-while read -r name; do format_request "catalog/service/$name" "$management_token"; done <paths | send_requests || :
-
-# Nor can those of a name that Consul rejects or redirects in a URL, such as one with a full-width space.
-sed -n 's/.* \([0-9][0-9][0-9]\)$/\1/p' responses >statuses
-if [ "$anonymous_writes" = true ]; then
-  sed 'h; s/\\"//g; /\\/d; g' services |
-    awk '(getline status <"statuses") > 0 && status ~ /^(30.|400)$/ { print "without-token", $0 }'
-fi
-
-response_rows ServiceName Node ServiceID NodeMeta.external-node NodeMeta.external-source ServiceMeta.external-source \
-  >instances || give_up 'unexpected response from the server'
-
-# Only a node with an agent has this check. While requests need no token, an application may use the catalog directly.
-api_rows 'health/state/any?filter=CheckID%3D%3DserfHealth' '*' Node >members || give_up 'cannot list the agents'
-awk -F '\t' -v anonymous_writes="$anonymous_writes" '
+is_complete=true
+list_instances || is_complete=false
+if [ "$anonymous_writes" = true ]; then sed 's/^/without-token /' unlisted; fi
+awk -F '\t' '
   FILENAME == "wildcard" { wildcard[$0]; next }
-  FILENAME == "members" { has_agent[tolower($0)]; next }
-  !(tolower($2) in has_agent) && anonymous_writes != "true" { next }
-  $4 == "true" || $5 == "kubernetes" || $6 == "kubernetes" { next }
   !seen[$1]++ { print ($1 in wildcard ? "wildcard-token" : "without-token"), $1 }
-  !($1 in wildcard) && tolower($2) in has_agent && count++ < 25 { print "abandoned", $2, $3 }
-' wildcard members instances
+  !($1 in wildcard) && $4 && count++ < 25 { print "abandoned", $2, $3 }
+' wildcard instances
 
-if [ ! -s statuses ] || grep -Eqv '^(200|30.|400)$' statuses; then
-  give_up 'cannot list the instances of every service'
-fi
+[ "$is_complete" = true ] || give_up 'cannot list the instances of every service'
