@@ -4,7 +4,8 @@ import * as pulumi from "@pulumi/pulumi";
 import { isDeepStrictEqual } from "util";
 import { ClusterFingerprint } from "../../lib/kubernetes/cluster-identity";
 import { readDeployedTokens } from "../../lib/update/guards/app-tokens";
-import { ClusterState, getName, readNamespace, StoredResource } from "../../lib/update/cluster-state";
+import { ClusterState, getName, readNamespace } from "../../lib/update/cluster-state";
+import { groupBy } from "../../lib/util/collections";
 import { readFlag } from "../pulumi/operation";
 import { refreshesFirst } from "../pulumi/refresh";
 import { getRun } from "../pulumi/run";
@@ -14,47 +15,47 @@ import { isInOtherCluster } from "./cluster";
 
 const configMapType = "kubernetes:core/v1:ConfigMap";
 
-export function writesToNamespace(
-  cluster: ClusterAccess,
+export function listWrittenNamespaces(
+  { settings, scope }: ClusterAccess,
   state: ClusterState,
-  name: string,
+  names: readonly string[],
   fingerprint: ClusterFingerprint | undefined,
-): boolean {
-  const { settings, scope } = cluster;
-  const isHere = ({ namespace }: { namespace?: string | undefined }): boolean => namespace === name;
+): string[] {
+  const ownResources = getRun().resources.filter(({ cluster }) => cluster === scope.name);
+  const objects = groupBy(
+    ownResources,
+    ({ props }) => (props.metadata as { namespace?: unknown } | undefined)?.namespace,
+  );
+  const storedObjects = groupBy(state.resources, readNamespace);
+  const apps = groupBy(settings.apps ?? [], ({ namespace }) => namespace);
+  const configMaps = groupBy(listAccessConfigMaps(settings, scope), ({ namespace }) => namespace);
 
-  const stored = state.resources.filter((resource) => readNamespace(resource) === name);
-  if (stored.length === 0 || recreatesDeletedObjects()) return true;
-  if (fingerprint && stored.some((object) => isInOtherCluster(state, object, fingerprint))) return true;
+  return names.filter((namespace) => {
+    const stored = storedObjects.get(namespace) ?? [];
+    if (stored.length === 0 || recreatesDeletedObjects()) return true;
+    if (fingerprint && stored.some((object) => isInOtherCluster(state, object, fingerprint))) return true;
 
-  const hasNewObject = getRun()
-    .resources.filter((object) => object.cluster === scope.name && isHere((object.props.metadata ?? {}) as object))
-    .some((object) => !matchesStored(object.props, findStored(state, { ...object, namespace: name })?.inputs));
+    const storedById = new Map(stored.map((object) => [`${object.type} ${getName(object)}`, object]));
+    const hasNewObject = objects
+      .get(namespace)
+      ?.some(({ type, name, props }) => !matchesStored(props, storedById.get(`${type} ${name}`)?.inputs));
 
-  // The data of the Secrets and the ConfigMaps are outputs.
-  const hasNewToken = (settings.apps ?? [])
-    .filter(isHere)
-    .some((app) => readDeployedTokens(state, app.name)?.published !== app.tokenGeneration);
-  const hasNewData = listAccessConfigMaps(settings, scope)
-    .filter(isHere)
-    .some(({ resourceName, data }) => {
-      const old = findStored(state, { type: configMapType, name: resourceName, namespace: name });
+    // The data of the Secrets and the ConfigMaps are outputs.
+    const hasNewToken = apps
+      .get(namespace)
+      ?.some((app) => readDeployedTokens(state, app.name)?.published !== app.tokenGeneration);
+    const hasNewData = configMaps.get(namespace)?.some(({ resourceName, data }) => {
+      const old = storedById.get(`${configMapType} ${resourceName}`);
       return old !== undefined && !isDeepStrictEqual(old.inputs?.data, data);
     });
 
-  return hasNewObject || hasNewToken || hasNewData;
+    return [hasNewObject, hasNewToken, hasNewData].includes(true);
+  });
 }
 
 /** The state that a preflight reads may still have the objects that this update's refresh finds deleted. */
 function recreatesDeletedObjects(): boolean {
   return !readFlag(getRun().cli, "--target", "t") && refreshesFirst();
-}
-
-function findStored(
-  state: ClusterState,
-  { type, name, namespace }: Record<"type" | "name" | "namespace", string>,
-): StoredResource | undefined {
-  return state.resources.find((old) => old.type === type && getName(old) === name && readNamespace(old) === namespace);
 }
 
 /** Ignores outputs, which may wait for the preflight, and fields that only the state has, which may be defaults. */

@@ -11,7 +11,7 @@ import type { Preflight } from "./update-guard";
 import type { ClusterAccess } from "../kubernetes/cluster/cluster";
 import { waitForFingerprint } from "./cluster";
 import { findUnusableNamespaces, NamespaceStatus } from "./namespace-status";
-import { writesToNamespace } from "./namespace-writes";
+import { listWrittenNamespaces } from "./namespace-writes";
 
 /** A setting that puts objects in a namespace. */
 interface NamespaceUse {
@@ -50,9 +50,8 @@ async function checkNamespaces(cluster: ClusterAccess, state: ClusterState, chan
   const targeted = updatesOnlyServers(settings)
     ? namespaces.filter((name) => holdsServers(name, settings))
     : namespaces;
-  const written = targeted.filter(
-    (name) => changesConsul(name) || writesToNamespace(cluster, state, name, fingerprint),
-  );
+  const withNewObjects = listWrittenNamespaces(cluster, state, targeted, fingerprint);
+  const written = targeted.filter((name) => changesConsul(name) || withNewObjects.includes(name));
   const isAffected = written.length > 0 || changed.length > 0;
   if (!isUpdating() && (!isAffected || fingerprint === undefined)) return;
 

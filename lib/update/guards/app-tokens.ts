@@ -1,6 +1,7 @@
 // Which of an application's tokens an update revokes.
 
-import { getAccessName, getHolderTokenName, parseGeneration } from "../resource-names";
+import { groupBy } from "../../util/collections";
+import { getAccessName, getHolderTokenName, parseGeneration, parseTokenHolder } from "../resource-names";
 import { ClusterState, getName, listStored, readNamespace } from "../cluster-state";
 
 export interface DeployedTokens {
@@ -27,24 +28,35 @@ export interface Revocation {
   readonly isImmediate: boolean;
 }
 
+/** Guards look up every application in the same state. */
+const indexes = new WeakMap<ClusterState, ReadonlyMap<string, DeployedTokens>>();
+
 /** @returns undefined for a new application */
 export function readDeployedTokens(state: ClusterState, app: string): DeployedTokens | undefined {
+  const index = indexes.get(state) ?? indexDeployedTokens(state);
+  indexes.set(state, index);
+  return index.get(app);
+}
+
+function indexDeployedTokens(state: ClusterState): ReadonlyMap<string, DeployedTokens> {
   const access = getAccessName(state.name);
-  const tokens = listStored(state, "RandomPassword").flatMap((resource) => {
+  const secrets = new Map(listStored(state, "Secret").map((resource) => [getName(resource), resource]));
+  const allTokens = listStored(state, "RandomPassword").flatMap((resource) => {
+    const app = parseTokenHolder(access, getName(resource)) ?? "";
     const generation = parseGeneration(getName(resource), (n) => getHolderTokenName(access, app, n));
-    return generation === undefined ? [] : [{ urn: resource.urn, generation }];
+    return generation === undefined ? [] : [{ app, urn: resource.urn, generation }];
   });
-  if (tokens.length === 0) return undefined;
 
-  const generations = tokens.map(({ generation }) => generation);
-  const secret = listStored(state, "Secret").find((resource) => getName(resource) === `${access}-${app}`);
-  const source = tokens.find(({ urn }) => secret?.propertyDependencies?.data?.includes(urn));
+  const deployed = new Map<string, DeployedTokens>();
+  for (const [app, tokens] of groupBy(allTokens, (token) => token.app)) {
+    const generations = tokens.map(({ generation }) => generation);
+    const secret = secrets.get(`${access}-${app}`);
+    const source = tokens.find(({ urn }) => secret?.propertyDependencies?.data?.includes(urn));
 
-  return {
-    generations,
-    published: source?.generation ?? Math.max(...generations),
-    namespace: secret && readNamespace(secret),
-  };
+    const published = source?.generation ?? Math.max(...generations);
+    deployed.set(app, { generations, published, namespace: secret && readNamespace(secret) });
+  }
+  return deployed;
 }
 
 /**

@@ -1,5 +1,5 @@
 import { deepEqual } from "assert/strict";
-import { findRevocation } from "../../../../../lib/update/guards/app-tokens";
+import { findRevocation, readDeployedTokens } from "../../../../../lib/update/guards/app-tokens";
 
 interface Case {
   readonly deployed: readonly number[];
@@ -63,4 +63,28 @@ describe("the tokens of an application that an update revokes", () => {
       deepEqual(found?.isImmediate ? "at once" : revoked || "nothing", revokes);
     });
   }
+});
+
+describe("the deployed tokens of an application", () => {
+  const getUrn = (name: string): string => `urn:pulumi:prod::consul::type::consul-access-${name}`;
+  const buildToken = (name: string) => ({ urn: getUrn(name), type: "random:index/randomPassword:RandomPassword" });
+  const secret = {
+    urn: getUrn("orders"),
+    type: "kubernetes:core/v1:Secret",
+    inputs: { metadata: { namespace: "shop" } },
+    propertyDependencies: { data: [getUrn("orders-1")] },
+  };
+  const resources = [...["orders-1", "orders-2", "orders-2-3"].map(buildToken), secret];
+  const state = { name: "consul", resources, replaced: [], instanceIds: [] };
+
+  it("are told apart from those of a name that ends in a number", () => {
+    deepEqual(
+      ["orders", "orders-2", "billing"].map((app) => readDeployedTokens(state, app)),
+      [
+        { generations: [1, 2], published: 1, namespace: "shop" },
+        { generations: [3], published: 3, namespace: undefined },
+        undefined,
+      ],
+    );
+  });
 });
