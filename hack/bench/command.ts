@@ -22,6 +22,7 @@ import { assertQuietHost } from "./quiet-host";
 import type { BenchmarkResult } from "./result";
 import { benchmarkRollout } from "./rollout";
 import { benchmarkScale } from "./scale";
+import { benchmarkSize } from "./size";
 import { benchmarkThroughput } from "./throughput";
 import { formatTimelineTable, measureTimelines } from "./timeline";
 import { benchmarkUpdates } from "./updates";
@@ -64,6 +65,10 @@ const benchmarks: Readonly<Record<string, Benchmark>> = {
     title: "`pulumi up` and a rotation, for three servers in a simulated ECS region",
     run: async (commit) => ({ text: await benchmarkUpdates(progress, commit) }),
   },
+  size: {
+    title: "the cost of a stack at two sizes, ten times apart",
+    run: withConsul(async (binary, commit) => ({ text: await benchmarkSize(binary, progress, commit) })),
+  },
   failover: {
     title: "cold start and leader failover, compared with the Docker walk-through",
     run: withConsul((binary) => benchmarkFailover(binary, progress)),
@@ -93,7 +98,7 @@ const benchmarks: Readonly<Record<string, Benchmark>> = {
     run: withConsul(async (binary) => ({ text: await benchmarkCache(binary, progress) })),
   },
   rollout: {
-    title: "draining 200 scripted pods on four agents, compared with an earlier controller",
+    title: "draining 200 scripted pods on four agents",
     run: withConsul(async (binary, commit) => ({ text: await benchmarkRollout(binary, progress, commit) })),
   },
   scale: {
@@ -143,7 +148,7 @@ export const command = defineCommand(
     new Command("bench")
       .description(description)
       .argument("[names...]", "the benchmarks to run (default: all)")
-      .option("--compare <commit>", "also time the commands of an earlier commit")
+      .option("--compare <commit>", "also measure an earlier commit")
       .option("--write", "save the results in hack/bench/, where `npm run pictures` reads them; needs an idle host"),
 
   async ({ args: [names], options, write }) => {

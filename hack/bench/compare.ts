@@ -42,17 +42,27 @@ export async function compareTimings(
   const header = ["command", "runs", "median"];
   const formatRow = ({ title, runs, medianSeconds }: Timing) => [title, String(runs), `${medianSeconds.toFixed(1)} s`];
 
+  const [current, earlier] = await measureSources(measure, commit);
+  if (earlier === undefined) return formatMarkdownTable(header, current.map(formatRow));
+
+  const rows = current.map((timing, i) => {
+    const ratio = timing.medianSeconds / (earlier[i]?.medianSeconds ?? NaN);
+    return [...formatRow(timing), ratio.toFixed(2)];
+  });
+  return formatMarkdownTable([...header, `ratio to ${commit}`], rows);
+}
+
+/** Measures the program in this checkout, and then that of an earlier commit, if one is given. */
+export async function measureSources<T>(
+  measure: (source: string) => Promise<T>,
+  commit: string | undefined,
+): Promise<[current: T, earlier?: T]> {
   const current = await measure(programDir);
-  if (commit === undefined) return formatMarkdownTable(header, current.map(formatRow));
+  if (commit === undefined) return [current];
 
   const directory = mkdtempSync(join(tmpdir(), "bench-commit-"));
   try {
-    const earlier = await measure(checkOutCommit(commit, directory));
-    const rows = current.map((timing, i) => {
-      const ratio = timing.medianSeconds / (earlier[i]?.medianSeconds ?? NaN);
-      return [...formatRow(timing), ratio.toFixed(2)];
-    });
-    return formatMarkdownTable([...header, `ratio to ${commit}`], rows);
+    return [current, await measure(checkOutCommit(commit, directory))];
   } finally {
     rmSync(directory, { recursive: true });
   }

@@ -7,6 +7,7 @@ import { programDir } from "../../cli/project/paths";
 import { ledgerRoot } from "../../lib/contents/ledger";
 import { createTempDir } from "./clusters";
 import { formatMarkdownTable } from "./markdown";
+import { parseShellTimes } from "./process-usage";
 
 const keyCount = 100_000;
 const nodes = loopbackConfig("127.38.1", 3, 1);
@@ -84,6 +85,5 @@ async function measureCpuSeconds(
   const env = { ...process.env, CONSUL_BIN: cluster.consul, LC_ALL: "C" };
   const { stdout } = await promisify(execFile)("sh", ["-c", script, "sh", ...command], { cwd: programDir, env });
 
-  const times = [...stdout.matchAll(/(\d+)m\s*([\d.]+)s/g)];
-  return times.reduce((sum, [, minutes, seconds]) => sum + 60 * Number(minutes) + Number(seconds), 0);
+  return parseShellTimes(stdout);
 }

@@ -12,3 +12,9 @@ export function readMemoryMiB(pid: number | undefined, field: "VmRSS" | "VmHWM" 
   const status = readFileSync(`/proc/${pid ?? 0}/status`, "utf8");
   return Number(new RegExp(`^${field}:\\s+(\\d+) kB`, "m").exec(status)?.[1]) / 1024;
 }
+
+/** Adds up the seconds that the shell's `times` has printed: the user and system time of the shell and its children. */
+export function parseShellTimes(output: string): number {
+  const times = [...output.matchAll(/(\d+)m\s*([\d.]+)s/g)];
+  return times.reduce((sum, [, minutes, seconds]) => sum + 60 * Number(minutes) + Number(seconds), 0);
+}

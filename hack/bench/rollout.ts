@@ -1,11 +1,11 @@
 import { programDir } from "../../cli/project/paths";
 import type { Progress } from "../../cli/tools/progress";
-import { drainBaseline } from "../../test/support/controller/checkout";
 import { shop } from "../../test/support/controller/pod-objects";
 import { ScriptedPods } from "../../test/support/controller/scripted-pods";
 import { checkOutCommit } from "../../test/support/engine/project";
 import { quantile } from "../../test/support/harness/load";
 import { TestCluster } from "../../test/support/local/cluster";
+import { previousRelease } from "../../test/support/released/commits";
 import { startControlPlane } from "../../test/support/system/kube";
 import { createTempDir } from "./clusters";
 import { formatMarkdownTable } from "./markdown";
@@ -35,7 +35,7 @@ async function measureRollout(pods: ScriptedPods, rollout: ScriptedRollout, chec
 export async function benchmarkRollout(
   binary: string,
   progress: Progress,
-  commit = drainBaseline,
+  commit = previousRelease,
   size = { pods: 200, rounds: 3 },
 ): Promise<string> {
   const controllers = [

@@ -8,7 +8,7 @@ import { compareTimings, timeRuns, Timing } from "./compare";
 const stack = "prod-servers";
 
 const method = `The real Pulumi engine, with fake providers and instances. An ECS call is assumed to take ${apiCallMs} ms, \
-and Cloud Assistant to add ${deliveryMs} ms to a command. Use the ratios: a real account will take longer.`;
+and Cloud Assistant to add ${deliveryMs} ms to a command. A real account will take longer.`;
 
 async function measureUpdates(source: string, progress: Progress): Promise<Timing[]> {
   const project = new Project(stack, {}, { source });
