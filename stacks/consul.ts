@@ -21,6 +21,7 @@ import { buildDaysLeft, warnBeforeExpiry } from "./expiry";
 import { ConsulOutputs, outputsVersion } from "./outputs";
 import { createPeers } from "./peers";
 import { createServers } from "./servers";
+import { checkStackSize } from "./size-limits";
 import { Stack } from "./stack";
 
 /**
@@ -33,6 +34,8 @@ export function createConsulStack(
   podTransportFactory = createPodTransport,
   parentScope: Scope = { name: defaultClusterName, opts: {} },
 ): ConsulOutputs {
+  checkStackSize(settings);
+
   // The quorum gate runs in resource hooks. Older CLIs may treat a failed hook as only a warning.
   const cliVersionChecked = pulumi.requirePulumiVersion(">=3.238.0");
 

@@ -4,6 +4,7 @@ import type { Settings } from "../settings";
 import { isSecretSetting, listStackWarnings } from "../settings/load";
 import { listExpiryWarnings } from "./expiry";
 import type { ConsulOutputs } from "./outputs";
+import { listStackSizeWarnings } from "./size-limits";
 
 /**
  * Adds the `warnings` output. Pulumi prints warnings before the outputs, which fill several screens, and prints the
@@ -17,6 +18,7 @@ export function withWarnings<Outputs extends ConsulOutputs>(
 
   const warnings = outputs.expiry.apply((expiry) => [
     ...settingWarnings,
+    ...listStackSizeWarnings(settings),
     ...listExpiryWarnings(expiry, settings.certificates.warnDays),
   ]);
   return { ...outputs, warnings: unknownInPlan(warnings) };

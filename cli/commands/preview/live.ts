@@ -3,6 +3,7 @@ import { detectCommentApi, upsertComment } from "../../../policy/post-comment";
 import { readCommit } from "../../../policy/commit";
 import { redactMessages } from "../../../policy/diagnostics";
 import { formatFailureReport, formatReport } from "../../../policy/report";
+import { explainLongConfig } from "../../../settings/size-limits";
 import { Streams, throwAsUsageError } from "../../framework/command";
 import { showProgress } from "../../framework/output";
 import { Job, runJob } from "../../pipeline/job";
@@ -32,7 +33,11 @@ async function check(job: Job, stack: string, options: LiveOptions, write: Strea
     redactMessages(messages, [...secrets, ...listJobSecrets(process.env)]);
 
   const result = await runLivePreview(job, stack, listPulumiOptions(job, stack));
-  const preview = { ...result, warnings: redact(result.warnings), errors: redact(result.errors) };
+  const preview = {
+    ...result,
+    warnings: redact(result.warnings),
+    errors: redact(result.errors.map(explainLongConfig)),
+  };
   const { succeeded, changes } = preview;
 
   const approval = await findApproval(changes, listLabelFlags(options), process.env);

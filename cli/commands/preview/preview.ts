@@ -8,6 +8,7 @@ import type { ResourceView } from "../../../policy/resources";
 import { findViolations, readStackSettings } from "../../../policy/rules";
 import { readSettings } from "../../../settings";
 import { describeMisplacedKeys } from "../../../settings/misplaced-keys";
+import { checkSize, measureConfig } from "../../../settings/size-limits";
 import { FixtureRun, runFixture } from "../../offline/fixtures";
 import type { RegisteredResource } from "../../offline/resource-recorder";
 import { projectDir } from "../../project/paths";
@@ -29,10 +30,11 @@ export function toPolicyResource({ type, name, urn, inputs, secretInputs, option
  * Runs the program for a stack against mock providers.
  * @param golden the golden file from test/expected to compare with
  * @param directory holds Pulumi.yaml and the stack file
- * @throws if the stack has no file or its settings are invalid
+ * @throws if the stack has no file, is too large, or its settings are invalid
  */
 export async function preview(stack: string, golden = readGoldenFile(stack), directory = projectDir): Promise<Preview> {
   const { config, unresolved } = readStackFile(stack, directory);
+  checkSize(measureConfig(config));
   const userProgram = findUserProgram(directory, stack);
 
   const running =
