@@ -3,6 +3,7 @@ import { describeAgent } from "../components/agent-node";
 import { createKubernetesAgents } from "../components/kubernetes/agents/agents";
 import { createNodeCache } from "../components/kubernetes/add-ons/cache";
 import { createClusterDns } from "../components/kubernetes/add-ons/dns";
+import { AccessConfigMaps, createAccessConfigMaps } from "../components/kubernetes/apps/app-environment";
 import { LocalNode } from "../components/local/nodes";
 import { deriveAgentNodeId } from "../lib/consul/config/node-config";
 import { getLocalLayout } from "../lib/consul/config/local-layout";
@@ -18,6 +19,8 @@ export interface Agents {
   readonly dnsSnippet: pulumi.Output<string>;
   /** If it is the cache, it resolves only when the cache is running. */
   readonly appEndpoint: pulumi.Output<AppEndpoint>;
+  /** They point applications at `appEndpoint`. Undefined unless the agents run in Kubernetes. */
+  readonly configMaps?: AccessConfigMaps;
 }
 
 /** Creates the client agents, in Kubernetes or as local processes. */
@@ -31,8 +34,15 @@ export function createAgents({ settings, cluster }: Stack, servers: Servers): Ag
     const clusterDns = createClusterDns(dns, cluster);
 
     const cacheReady = agents.cache.enabled ? createNodeCache(agents, cluster, clusterDns) : undefined;
-    const appEndpoint = cacheReady && agents.cache.advertise ? cacheReady.apply(() => cacheEndpoint) : agentEndpoint;
-    return { ready, dnsSnippet: clusterDns.snippet, appEndpoint: pulumi.output(appEndpoint) };
+    const appEndpoint = pulumi.output(
+      cacheReady && agents.cache.advertise ? cacheReady.apply(() => cacheEndpoint) : agentEndpoint,
+    );
+    return {
+      ready,
+      dnsSnippet: clusterDns.snippet,
+      appEndpoint,
+      configMaps: createAccessConfigMaps(cluster, appEndpoint),
+    };
   }
 
   if (agents?.platform === "local") {

@@ -4,7 +4,6 @@ import {
   buildAppAccess,
   buildAppEnvironment,
   buildControllerFields,
-  createAccessConfigMaps,
   getProfile,
 } from "../components/kubernetes/apps/app-environment";
 import { ClusterAccess } from "../components/kubernetes/cluster/cluster";
@@ -16,7 +15,7 @@ import { createSnapshotCronJob } from "../components/snapshots/cron-job";
 import { buildAppRules, listAppServices, metricsRules, snapshotRules } from "../lib/consul/acl/applications";
 import { controllerName } from "../lib/controller/files";
 import { buildControllerRules } from "../lib/controller/rules";
-import { getAccessName, getAppSecretName } from "../lib/update/resource-names";
+import { getAccessName, getAppConfigMapName, getAppSecretName } from "../lib/update/resource-names";
 import { Settings } from "../settings";
 import { revokesPreviousToken } from "../settings/apps";
 import { isFollowed, listFollowedNamespaces } from "../settings/controller";
@@ -119,7 +118,6 @@ function buildAddOnTokenHolder(
 export function createAddOns(
   { settings, cluster }: Stack,
   { outputs }: Servers,
-  { appEndpoint }: Agents,
   access: AccessTokens | undefined,
 ): void {
   if (!cluster) return;
@@ -131,8 +129,6 @@ export function createAddOns(
   createMonitoring(cluster, outputs, access?.tokens[metricsTokenName]);
 
   if (agents?.platform === "kubernetes") {
-    createAccessConfigMaps(cluster, appEndpoint);
-
     const namespaces = listFollowedNamespaces(settings);
     const token = access?.secrets[controllerName] ?? "";
     const controller = namespaces.length > 0 ? createController(cluster, { agents, namespaces, token }) : undefined;
@@ -145,15 +141,15 @@ export function createAddOns(
 /** The connection details of each application, and the tokens of the applications outside Kubernetes. */
 export function buildAppOutputs(
   settings: Settings,
-  { appEndpoint }: Agents,
+  { appEndpoint, configMaps }: Agents,
   access?: AccessTokens,
 ): Pick<ConsulOutputs, "appEnvironment" | "apps" | "appTokens"> {
   const { apps = [] } = settings;
 
   const buildAccess = (app: App) =>
     access?.tokens[app.name]?.apply((token) =>
-      appEndpoint.apply((endpoint) => ({
-        ...buildAppAccess(token, endpoint, getProfile(settings, app)),
+      pulumi.all([appEndpoint, configMaps?.get(getAppConfigMapName(app.name))]).apply(([endpoint, configMap]) => ({
+        ...buildAppAccess(token, endpoint, getProfile(settings, app), configMap),
         ...(isFollowed(settings, app) ? { controller: buildControllerFields(app.drainSeconds) } : {}),
       })),
     );

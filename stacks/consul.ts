@@ -56,7 +56,7 @@ export function createConsulStack(
 
   const access = createTokens(stack, servers);
   const contentsSynced = contents && createContents(stack, contents, { servers, agents, access, retired });
-  createAddOns(stack, servers, agents, access);
+  createAddOns(stack, servers, access);
   const leader = protectData(stack, servers, [retired, access?.tokens]);
   const peersSynced = createPeers(stack, servers, { leader, contentsSynced });
   // `npm start` has no Pulumi state.

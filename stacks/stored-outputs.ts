@@ -8,8 +8,8 @@ import { storedOutputsName, storedOutputsType } from "../lib/update/resource-nam
 import { ConsulOutputs, secretOutputs } from "./outputs";
 
 /**
- * Has every output of the stack, so the secrets change only once the update has rolled them out. A Stash would change
- * as soon as they are generated, and would keep its first value forever.
+ * Waits for every output of the stack, so the secrets change only once the update has rolled them out. A Stash would
+ * change as soon as they are generated, and would keep its first value forever.
  */
 export class StoredOutputs extends pulumi.ComponentResource {
   constructor() {
@@ -35,7 +35,8 @@ export class StoredOutputs extends pulumi.ComponentResource {
     // Another operation keeps the deployed outputs, whatever the settings are (components/pulumi/deployed-outputs.ts).
     if (getOperation() !== "update") return outputs;
 
-    this.registerOutputs(withRejectionHandlers({ ...outputs }));
+    // The only output that grows with the stack is not stored a second time.
+    this.registerOutputs(withRejectionHandlers({ ...outputs, apps: outputs.apps.apply(() => undefined) }));
     return Object.fromEntries(Object.entries(outputs).filter(([name]) => !(secretOutputs as string[]).includes(name)));
   }
 }

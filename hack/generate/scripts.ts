@@ -29,7 +29,8 @@ const targets: readonly Target[] = [
   { effect: "**agent pods restart**", select: selectObjects(/^consul-agent(-config)?$/) },
   { effect: "**VM agents restart**", select: (run) => readAgentUserData(run).match(/^put [^]*?^END_OF_FILE$/gm) },
   { effect: "`machineUserData` changes", select: readAgentUserData },
-  { effect: "**applications' pods restart**", select: ({ outputs }) => outputs.apps },
+  { effect: "applications' ConfigMaps change", select: selectObjects(/^consul-app-access-/) },
+  { effect: "**pods that use `appEnvironment` restart**", select: ({ outputs }) => outputs.appEnvironment },
   { effect: "the tokens' Jobs run again", select: selectObjects(/^consul-access-(job|config)$/) },
   { effect: "the snapshots' CronJob changes", select: selectObjects(/^consul-snapshots/) },
 ];

@@ -12,6 +12,7 @@ import {
   exampleOutputs,
   outputsWithController,
   pickControllerFields,
+  springAccess,
 } from "../support/program/example";
 import { useTempDir } from "../support/runner/temp-dir";
 
@@ -126,6 +127,7 @@ describe("an application stack in Python", function () {
     const [deployment] = resources.filter(({ type }) => type === "kubernetes:apps/v1:Deployment");
     ok(deployment, stderr);
     deepEqual(pickControllerFields(deployment.inputs.spec.template.spec), controllerFields);
+    deepEqual(deployment.inputs.spec.template.spec.containers[0]?.env, springAccess.environment);
   });
 
   it("explains the fix if the Consul stack lacks the application or is from an older release", () => {

@@ -14,6 +14,7 @@ import {
   outputsWithController,
   pickControllerFields,
   runExample,
+  springAccess,
 } from "../support/program/example";
 
 /** Parsed files from this project's node_modules, by path and module resolution strategy. */
@@ -152,6 +153,12 @@ describe("the TypeScript example, in a separate repository with the outputs pack
       pod: { readinessGates: [], terminationGracePeriodSeconds: 30 },
       container: { lifecycle: {} },
     });
+  });
+
+  it("passes every kind of variable to its container", async () => {
+    const [container] = getManifest(await run(outputsWithController), "Deployment").spec.template.spec.containers;
+
+    deepEqual(container?.env.slice(0, springAccess.environment.length), springAccess.environment);
   });
 
   it("writes its configuration to the KV store before the pods start, using a Job with its own token", async () => {

@@ -5,13 +5,13 @@ import { AppAccess, EnvVar } from "../../stacks/outputs";
 import { findResource, getResource } from "../support/program/resources";
 
 const heartbeat = "SPRING_CLOUD_CONSUL_DISCOVERY_HEARTBEAT_ENABLED";
+const hook = "CONSUL_POD_HOOK";
 const instanceId = "SPRING_CLOUD_CONSUL_DISCOVERY_INSTANCEID";
 
-function runWith(springDiscovery: string | undefined, apps: readonly object[]): Promise<ProgramRun> {
+function runWith(springDiscovery: string, apps: readonly object[]): Promise<ProgramRun> {
   return runFixture("prod-agents", (config) => {
     config["consul:apps"] = JSON.stringify(apps);
-    delete config["consul:springDiscovery"];
-    if (springDiscovery !== undefined) config["consul:springDiscovery"] = springDiscovery;
+    config["consul:springDiscovery"] = springDiscovery;
   });
 }
 
@@ -59,6 +59,31 @@ describe("consul:springDiscovery", () => {
     assert.equal(getApp("vm")?.initContainer, undefined);
   });
 
+  it("refers to the hooks' script in the application's ConfigMap, which keeps its output below 4 KB", () => {
+    for (const name of ["orders", "ledger"]) {
+      const configMapKeyRef = { name: `${name}-consul-access`, key: hook, optional: true };
+      const { environment = [], initContainer } = getApp(name) ?? {};
+      const hooks = [...environment, ...(initContainer?.env ?? [])].filter((variable) => variable.name === hook);
+
+      assert.deepEqual(hooks, Array(2).fill({ name: hook, valueFrom: { configMapKeyRef } }));
+      assert.match(getData(`consul-app-access-${name}`)[hook] ?? "", /enable_maintenance/);
+      assert.ok(JSON.stringify(getApp(name)).length < 4000, name);
+    }
+  });
+
+  it("keeps the script in an environment that has no ConfigMap", async () => {
+    const withoutAgents = await runFixture("dev", (config) => {
+      config["consul:apps"] = JSON.stringify([{ name: "orders", namespace: "shop" }]);
+      config["consul:springDiscovery"] = "heartbeat";
+      delete config["consul:agents"];
+      delete config["consul:dns"];
+    });
+    const { orders } = withoutAgents.outputs.apps?.value as Record<string, AppAccess>;
+
+    assert.match(findValue(orders?.environment, hook) ?? "", /enable_maintenance/);
+    assert.match(findValue(run.outputs.appEnvironment?.value as EnvVar[], hook) ?? "", /enable_maintenance/);
+  });
+
   it("sets the token for spring.config.import only if that cannot hide a newer application's own", () => {
     const name = "SPRING_CLOUD_CONSUL_CONFIG_ACLTOKEN";
 
@@ -95,25 +120,19 @@ describe("consul:springDiscovery", () => {
     assert.doesNotMatch(JSON.stringify(getApp("vm")), /\$/);
   });
 
-  it("adds nothing unless it is set", async () => {
-    const unset = await runWith(undefined, [{ name: "orders", namespace: "shop" }]);
-    const published = [
-      unset.outputs.apps,
-      unset.outputs.appEnvironment,
-      getResource(unset, "consul-access-shop").inputs,
-    ];
+  it("adds nothing if it is none", async () => {
+    const none = await runWith("none", [{ name: "orders", namespace: "shop" }]);
+    const published = [none.outputs.apps, none.outputs.appEnvironment, getResource(none, "consul-access-shop").inputs];
 
     assert.doesNotMatch(JSON.stringify(published), /DISCOVERY|HOOK/);
   });
 
-  it("is not needed for an application to have its ConfigMap", async () => {
-    const unset = await runWith(undefined, [{ name: "orders", namespace: "shop" }, { name: "vm" }]);
-    const none = await runWith("none", [{ name: "orders", namespace: "shop" }]);
-    const { inputs } = getResource(unset, "consul-app-access-orders");
+  it("leaves an application its ConfigMap if it is none", async () => {
+    const none = await runWith("none", [{ name: "orders", namespace: "shop" }, { name: "vm" }]);
+    const { inputs } = getResource(none, "consul-app-access-orders");
 
     assert.match(JSON.stringify(inputs), /CONSUL_HTTP_ADDR/);
-    assert.deepEqual(inputs, getResource(none, "consul-app-access-orders").inputs);
-    assert.equal(findResource(unset, "consul-app-access-vm"), undefined);
+    assert.equal(findResource(none, "consul-app-access-vm"), undefined);
   });
 
   it("rejects an unknown value", async () => {

@@ -1,6 +1,7 @@
 // A container's environment, as the kubelet builds it. Pure. Secrets are never read.
 
 import type { V1Container, V1EnvVarSource, V1Pod } from "@kubernetes/client-node";
+import { hookVariable } from "../../../lib/apps/object-names";
 
 export interface Variable {
   readonly name: string;
@@ -15,10 +16,13 @@ export type Environment = ReadonlyMap<string, Variable>;
 /** The data of ConfigMaps, by NAMESPACE/NAME. */
 export type ConfigMaps = ReadonlyMap<string, Readonly<Record<string, string>>>;
 
+/** The ConfigMaps that configure a container. One that only provides the hooks' script does not. */
 export function listConfigMaps({ env = [], envFrom = [] }: V1Container): string[] {
   return [
     ...envFrom.flatMap(({ configMapRef }) => configMapRef?.name ?? []),
-    ...env.flatMap(({ valueFrom }) => valueFrom?.configMapKeyRef?.name ?? []),
+    ...env
+      .filter(({ name }) => name !== hookVariable)
+      .flatMap(({ valueFrom }) => valueFrom?.configMapKeyRef?.name ?? []),
   ];
 }
 

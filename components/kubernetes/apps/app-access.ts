@@ -7,7 +7,11 @@ export const tokenVariables: readonly string[] = ["CONSUL_HTTP_TOKEN", "SPRING_C
 export type EnvVar =
   | { readonly name: string; readonly value: string }
   | { readonly name: string; readonly valueFrom: { readonly fieldRef: { readonly fieldPath: string } } }
-  | { readonly name: string; readonly valueFrom: { readonly secretKeyRef: { name: string; key: string } } };
+  | { readonly name: string; readonly valueFrom: { readonly secretKeyRef: { name: string; key: string } } }
+  | {
+      readonly name: string;
+      readonly valueFrom: { readonly configMapKeyRef: { name: string; key: string; optional: boolean } };
+    };
 
 /**
  * The Kubernetes Secret that holds an ACL token. For an application outside Kubernetes, `namespace`, `secretName` and

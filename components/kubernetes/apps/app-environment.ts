@@ -12,10 +12,11 @@ import { agentEndpoint, AppEndpoint, cacheEndpoint } from "../../../lib/apps/end
 import { readinessGate } from "../../../lib/controller/runtime/config";
 import { buildLabels } from "../../../lib/kubernetes/labels";
 import { getAppConfigMapName } from "../../../lib/update/resource-names";
+import { groupBy } from "../../../lib/util/collections";
 import type { Settings } from "../../../settings";
 import type { Scope } from "../../scope";
 import { AppAccess, ControllerFields, EnvVar, tokenEnvironment, TokenReference } from "./app-access";
-import { buildHookVariables, buildInitContainer, containerHooks } from "./app-hooks";
+import { buildHookVariables, buildInitContainer, containerHooks, referToHook } from "./app-hooks";
 import type { ClusterAccess } from "../cluster/cluster";
 
 /** Whom an environment is for. */
@@ -68,15 +69,25 @@ function toEnvVars(variables: Variables): EnvVar[] {
   return Object.entries(variables).map(([name, value]) => ({ name, value }));
 }
 
-/** Combines a token reference with the environment variables of the application that uses the token. */
-export function buildAppAccess(token: TokenReference, endpoint = agentEndpoint, app = defaultProfile): AppAccess {
+/**
+ * Combines a token reference with the environment variables of the application that uses the token.
+ * @param configMap the application's own, if it has one. It keeps the hook's script out of the outputs, which every
+ * application stack stores whole.
+ */
+export function buildAppAccess(
+  token: TokenReference,
+  endpoint = agentEndpoint,
+  app = defaultProfile,
+  configMap?: string,
+): AppAccess {
   const isOutsideKubernetes = token.secretName === "";
   if (isOutsideKubernetes) {
     const variables = { ...buildAgentVariables("127.0.0.1", ports.http), ...buildSpringVariables(app.springDiscovery) };
     return { ...token, environment: toEnvVars(variables) };
   }
 
-  const environment = [...buildAppEnvironment(endpoint, app), ...tokenEnvironment(token)];
+  const variables = [...buildAppEnvironment(endpoint, app), ...tokenEnvironment(token)];
+  const environment = configMap === undefined ? variables : referToHook(variables, configMap);
   if (app.springDiscovery === "none") return { ...token, environment };
 
   return {
@@ -132,27 +143,37 @@ export function listAccessConfigMaps(settings: Settings, scope: Scope): AccessCo
   });
 
   const readers = [...own, ...(logins?.namespaces ?? []).map(({ namespace }) => ({ namespace, data: buildData() }))];
-  const shared = [...new Set(readers.map(({ namespace }) => namespace))].map((namespace) => ({
+  const shared = [...groupBy(readers, ({ namespace }) => namespace)].map(([namespace, ownReaders]) => ({
     resourceName: `${scope.name}-access-${namespace}`,
     name: "consul-access",
     namespace,
     // An exception for one application must also hold if it reads the shared ConfigMap.
-    data: intersect(readers.filter((reader) => reader.namespace === namespace).map(({ data }) => data)),
+    data: intersect(ownReaders.map(({ data }) => data)),
   }));
 
   return [...shared, ...own];
 }
 
+/** The ConfigMaps' names. Each output resolves to its key once that ConfigMap is up to date. */
+export type AccessConfigMaps = ReadonlyMap<string, pulumi.Output<string>>;
+
 /** @param endpoint resolves once applications can use it */
-export function createAccessConfigMaps(cluster: ClusterAccess, endpoint: pulumi.Output<AppEndpoint>): void {
+export function createAccessConfigMaps(cluster: ClusterAccess, endpoint: pulumi.Output<AppEndpoint>): AccessConfigMaps {
   const { scope, settings } = cluster;
   const ready = pulumi.all([cluster.namespace, endpoint]);
 
+  const created = new Map<string, pulumi.Output<string>>();
   for (const configMap of listAccessConfigMaps(settings, scope)) {
     const metadata = { name: configMap.name, namespace: configMap.namespace, labels: buildLabels("access") };
     const data = ready.apply(() => configMap.data);
-    new ConfigMap(configMap.resourceName, { metadata, data }, { ...scope.opts, provider: cluster.getDataUpdater() });
+    const opts = { ...scope.opts, provider: cluster.getDataUpdater() };
+    const { urn } = new ConfigMap(configMap.resourceName, { metadata, data }, opts);
+    created.set(
+      configMap.name,
+      urn.apply(() => configMap.name),
+    );
   }
+  return created;
 }
 
 /** Returns the variables that have the same value in every set. */

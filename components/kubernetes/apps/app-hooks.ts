@@ -1,13 +1,26 @@
 import { readScript, stripComments } from "../../../lib/consul/scripts";
+import { hookVariable } from "../../../lib/apps/object-names";
 import { Variables } from "../../../lib/apps/spring-environment";
 import { ContainerHooks, EnvVar, InitContainer } from "./app-access";
 
+let hookScript: string | undefined;
+
 /** The script is in the environment, so that a plain manifest gets it from a ConfigMap without mounting a volume. */
 export function buildHookVariables(): Variables {
-  return { CONSUL_POD_HOOK: stripComments(readScript("host/app-pod/pod-hook.sh")) };
+  hookScript ??= stripComments(readScript("host/app-pod/pod-hook.sh"));
+  return { [hookVariable]: hookScript };
 }
 
-const buildCommand = (action: string) => ["sh", "-c", 'eval "$CONSUL_POD_HOOK"', "sh", action];
+/**
+ * Replaces the script with a reference to the ConfigMap that has it. It is optional, so that a pod still restarts after
+ * `springDiscovery` has changed to `none`.
+ */
+export function referToHook(environment: readonly EnvVar[], configMap: string): EnvVar[] {
+  const valueFrom = { configMapKeyRef: { name: configMap, key: hookVariable, optional: true } };
+  return environment.map((variable) => (variable.name === hookVariable ? { name: hookVariable, valueFrom } : variable));
+}
+
+const buildCommand = (action: string) => ["sh", "-c", `eval "$${hookVariable}"`, "sh", action];
 const runHook = (action: string) => ({ exec: { command: buildCommand(action) } });
 
 export const containerHooks: ContainerHooks = {
@@ -17,7 +30,7 @@ export const containerHooks: ContainerHooks = {
   livenessProbe: { ...runHook("liveness"), periodSeconds: 5, timeoutSeconds: 30, failureThreshold: 3 },
 };
 
-const initVariables = ["HOST_IP", "CONFIG_SERVICE_HOST", "CONFIG_SERVICE_PORT", "CONSUL_POD_HOOK"];
+const initVariables = ["HOST_IP", "CONFIG_SERVICE_HOST", "CONFIG_SERVICE_PORT", hookVariable];
 
 /** @param environment the application's own, of which the init container needs only a part, and no token */
 export function buildInitContainer(environment: readonly EnvVar[]): InitContainer {

@@ -34,6 +34,7 @@ function buildDevConfig(): StackConfig {
     "consul:cluster": { context: "e2e" },
     // The workload of these tests has the hooks, and no controller.
     "consul:agents": {},
+    "consul:springDiscovery": "heartbeat",
     "consul:dns": { coredns: "patch" },
     "consul:apps": apps,
     // The first update would upload a snapshot to OSS.

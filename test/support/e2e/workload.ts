@@ -122,7 +122,12 @@ export function runInProbe(kubectl: Kubectl, script: string, ...args: string[]):
 
 function buildAccess(name: string, { cache, springDiscovery }: WorkloadOptions): AppAccess {
   const token = { namespace: appNamespace, secretName: `${name}-consul-token`, key: "token", accessorId: "" };
-  return buildAppAccess(token, cache ? cacheEndpoint : agentEndpoint, { name, springDiscovery });
+  return buildAppAccess(
+    token,
+    cache ? cacheEndpoint : agentEndpoint,
+    { name, springDiscovery },
+    `${name}-consul-access`,
+  );
 }
 
 /** Only the hooks need a shell. */

@@ -14,7 +14,7 @@ import { createTempDir } from "../runner/temp-dir";
 /** Returns the `env` of a pod spec, as consul:apps generates it for an application. */
 export function buildAppEnv(name: string, springDiscovery: SpringDiscovery = "none"): readonly EnvVar[] {
   const token = { namespace: "shop", secretName: `${name}-consul-token`, key: "token", accessorId: "" };
-  return buildAppAccess(token, agentEndpoint, { name, springDiscovery }).environment;
+  return buildAppAccess(token, agentEndpoint, { name, springDiscovery }, `${name}-consul-access`).environment;
 }
 
 /** Adds what a container's `envFrom` would give it. A process has no Service, so the address is that of its node. */
@@ -34,14 +34,14 @@ export function resolvePodEnv(
   variables: readonly EnvVar[] = buildAppEnv("app"),
 ): Record<string, string> {
   const fields: Record<string, string> = { "status.hostIP": node, "status.podIP": pod };
+  const resolve = (source: Extract<EnvVar, { valueFrom: unknown }>["valueFrom"]): string => {
+    if ("fieldRef" in source) return fields[source.fieldRef.fieldPath] ?? "";
+    return "secretKeyRef" in source ? token : (buildHookVariables()[source.configMapKeyRef.key] ?? "");
+  };
+
   const expanded: Record<string, string> = {};
   for (const entry of variables) {
-    const value =
-      "value" in entry
-        ? entry.value
-        : "fieldRef" in entry.valueFrom
-          ? (fields[entry.valueFrom.fieldRef.fieldPath] ?? "")
-          : token;
+    const value = "value" in entry ? entry.value : resolve(entry.valueFrom);
     expanded[entry.name] = value.replace(/\$\((\w+)\)/g, (reference, name: string) => expanded[name] ?? reference);
   }
   return expanded;

@@ -7,16 +7,20 @@ import { FixtureProviders, prodOutputs } from "../../../cli/offline/fixtures";
 import { ProgramRun, runProgram } from "../../../cli/offline/run-program";
 import { programDir } from "../../../cli/project/paths";
 import { stackConfig } from "../../../cli/project/stack-file";
+import { AppAccess } from "../../../components/kubernetes/apps/app-access";
 import { buildAppAccess, buildControllerFields } from "../../../components/kubernetes/apps/app-environment";
+import { agentEndpoint } from "../../../lib/apps/endpoint";
+import { SpringDiscovery } from "../../../lib/apps/spring-environment";
 import { createTempDir } from "../runner/temp-dir";
 
-function buildExampleAccess(app: string) {
-  return buildAppAccess({
+function buildExampleAccess(app: string, springDiscovery: SpringDiscovery = "none"): AppAccess {
+  const token = {
     namespace: "shop",
     secretName: `${app}-consul-token`,
     key: "token",
     accessorId: "f1c70e5a-0000-4000-8000-0000000acce5",
-  });
+  };
+  return buildAppAccess(token, agentEndpoint, { name: app, springDiscovery }, `${app}-consul-access`);
 }
 
 /** The applications in Pulumi.staging.yaml. docs/tutorials/first-deployment.md deploys the example against that stack. */
@@ -30,12 +34,15 @@ export const exampleOutputs: Readonly<Record<string, unknown>> = {
 
 export const controllerFields = buildControllerFields(10);
 
-/** The same, if that stack has a controller. */
+/** It has every kind of variable: a value, a field of the pod, and a key of a Secret and of a ConfigMap. */
+export const springAccess = buildExampleAccess("orders", "heartbeat");
+
+/** The outputs, if that stack has a controller and sets `springDiscovery`. */
 export const outputsWithController: Readonly<Record<string, unknown>> = {
   ...exampleOutputs,
   apps: {
     ...(exampleOutputs.apps as object),
-    orders: { ...buildExampleAccess("orders"), controller: controllerFields },
+    orders: { ...springAccess, controller: controllerFields },
   },
 };
 

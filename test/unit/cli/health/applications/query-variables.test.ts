@@ -95,7 +95,8 @@ describe("a pod's own variables", () => {
 
     for (const springDiscovery of springDiscoveryModes) {
       for (const endpoint of [agentEndpoint, cacheEndpoint]) {
-        const container = { envFrom: [], env: buildAppAccess(token, endpoint, { springDiscovery }).environment };
+        const { environment } = buildAppAccess(token, endpoint, { springDiscovery }, "orders-consul-access");
+        const container = { envFrom: [], env: environment };
 
         equal((await query(container)).text, "");
         equal((await query(container, { hasCache: false })).text.includes(url), endpoint === cacheEndpoint);
