@@ -152,13 +152,32 @@ describe("a destroy of a protected cluster", function () {
     deepEqual(await inspect(), before);
   });
 
-  it("by an earlier release is repaired with one server stopped at a time, as the errors advise", async function () {
-    await createProject(checkOutOrSkip(this, damagingRelease, directory));
+  /** @returns the IDs of the instances */
+  async function damageAndUpgrade(context: Mocha.Context, flags: string): Promise<string[]> {
+    await createProject(checkOutOrSkip(context, damagingRelease, directory));
     configure({ ...ecsServers, ...agents });
     await project.expectSuccess(project.up);
-    const instanceIds = Object.keys(readRegion(project.regionFile).instances);
-    await project.expectFailure(project.destroy);
+
+    await project.run(`${project.destroy} ${flags}`);
+    doesNotMatch(JSON.stringify(await exportResources(project)), /:DaemonSet|:EcsDiskAttachment/);
     project.loadProgram(programDir);
+    return Object.keys(readRegion(project.regionFile).instances);
+  }
+
+  it("by an earlier release with --exclude-protected is undone by an update, on the same instances", async function () {
+    const instanceIds = await damageAndUpgrade(this, "--exclude-protected");
+
+    await project.expectSuccess(project.up);
+
+    const { instances } = readRegion(project.regionFile);
+    deepEqual(
+      instanceIds.map((id) => instances[id]?.disks.length),
+      [1, 1, 1],
+    );
+  });
+
+  it("by an earlier release is repaired with one server stopped at a time, as the errors advise", async function () {
+    const instanceIds = await damageAndUpgrade(this, "");
 
     const stopped = [];
     for (let { status, text } = await project.run(project.up); status !== 0;) {
