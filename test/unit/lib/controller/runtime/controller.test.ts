@@ -66,7 +66,7 @@ describe("the controller, against a twin without it", function () {
   });
 
   it("is excused only by documented limits", () => {
-    const text = readProjectFile("docs/reference/controller.md") + readProjectFile("docs/contributing/design.md");
+    const text = readProjectFile("docs/reference/controller.md") + readProjectFile("docs/contributing/internals.md");
     for (const { name, quotation } of limits) {
       assert.ok(text.replace(/\s+/g, " ").includes(quotation), `no page has the limit "${name}": ${quotation}`);
     }
