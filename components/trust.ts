@@ -258,7 +258,7 @@ function loadLegacySigner(caBundle: string, caKey: string, warnDays: number): Om
   if (daysLeft <= 0) {
     throw createRunError(
       `consul:migration.legacyTls.caBundle: the legacy CA expired on ${date}, so no node would accept a ` +
-        `certificate that it signs. Replace it first (${formatDocsPath("reference/migration.md#expired-ca")})`,
+        `certificate that it signs. Replace it first (${formatDocsPath("operations/migration.md#expired-ca")})`,
     );
   }
   if (daysLeft < warnDays) {

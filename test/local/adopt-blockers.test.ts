@@ -169,7 +169,7 @@ describe("adopt", function () {
   it("needs only the ACL rules in its documentation", async () => {
     await startServer(aclHcl("deny"), encrypt, "connect { enabled = false }");
     const token = "5eed0000-0000-4000-8000-000000000005";
-    const Rules = /```hcl\n([^`]+)```/.exec(readFileSync(`${programDir}/docs/reference/migration.md`, "utf8"))?.[1];
+    const Rules = /```hcl\n([^`]+)```/.exec(readFileSync(`${programDir}/docs/operations/migration.md`, "utf8"))?.[1];
     await api.put("acl/policy", { Name: "adopt", Rules });
     await api.put("acl/token", { SecretID: token, Policies: [{ Name: "adopt" }] });
     await api.put("session/create", {});

@@ -61,7 +61,7 @@ function verifyOnlyOutgoing(pki: string): Variant {
   };
 }
 
-/** docs/reference/migration.md, "Without the CA key". */
+/** docs/operations/migration.md, "Without the CA key". */
 function addTemporaryCa(pki: string, consul: string): Variant {
   runConsul(consul, pki, "tls ca create");
   runConsul(consul, pki, "tls cert create -server -dc dc1");

@@ -13,7 +13,7 @@ with new servers, and one that keeps your servers and adds agents. For servers o
 new cluster to restore a snapshot into. Each file lists its plan's blockers. An existing file is never overwritten.
 
 Connects to every member to read its configuration. The token needs read access to agent, node, service, session, key, \
-keyring, acl, peering and operator (${formatDocsPath("reference/migration.md#permissions")}). What cannot be read is \
+keyring, acl, peering and operator (${formatDocsPath("operations/migration.md#permissions")}). What cannot be read is \
 reported as unknown.
 
 Reads the same CONSUL_* environment variables as the consul CLI.`;

@@ -172,7 +172,7 @@ function describeScriptChecks({ scriptChecks }: NodeInventory): string[] {
   if (scriptChecks.length === 0) return [];
   return [
     `the new agents do not run these script checks: ${formatNames(scriptChecks)}. Replace each with an HTTP, TCP, ` +
-      `gRPC or TTL check before you replace its agent (${formatDocsPath("reference/migration.md#what-is-preserved")})`,
+      `gRPC or TTL check before you replace its agent (${formatDocsPath("operations/migration.md#what-is-preserved")})`,
   ];
 }
 
