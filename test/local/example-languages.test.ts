@@ -163,7 +163,7 @@ describe("an application deployed with plain manifests", () => {
   const [container] = spec.template.spec.containers;
 
   it("uses the ConfigMap and token Secret that `up` creates in its namespace", async () => {
-    const { resources } = await runFixture("prod", () => undefined);
+    const { resources } = await runFixture("prod", (config) => (config["consul:springDiscovery"] = "none"));
     const objects = resources.map(
       ({ inputs }) => inputs as { kind?: string; metadata?: { name: string; namespace: string }; data?: object },
     );
