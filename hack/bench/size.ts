@@ -93,7 +93,7 @@ async function withProject(source: string, work: (project: Project) => Promise<F
     return await work(project);
   } finally {
     project.remove();
-    await cloud.stop();
+    cloud.stop();
   }
 }
 

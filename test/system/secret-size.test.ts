@@ -1,4 +1,4 @@
-import { CoreV1Api } from "@kubernetes/client-node";
+import { CoreV1Api, V1Secret } from "@kubernetes/client-node";
 import { rejects } from "assert/strict";
 import { useCleanups } from "../support/runner/cleanup";
 import { startKubeOrSkip } from "../support/system/kube";
@@ -13,7 +13,10 @@ describe("the size of a Secret", () => {
 
     const create = (name: string, extra: string) => {
       const files = Array.from({ length: 1024 }, (_, i) => [`policy.${i}.json`, "x".repeat(1024)] as const);
-      const body = { metadata: { name }, stringData: { ...Object.fromEntries(files), extra } };
+      const body = Object.assign(new V1Secret(), {
+        metadata: { name },
+        stringData: { ...Object.fromEntries(files), extra },
+      });
       return kube.kubeconfig.makeApiClient(CoreV1Api).createNamespacedSecret({ namespace: "default", body });
     };
 
