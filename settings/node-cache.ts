@@ -35,7 +35,7 @@ export const nodeCache = z
       cpu: "100m",
       memory: "32Mi",
       memoryLimit: "512Mi",
-      adjustableCpuRequests: ["100m", "200m"],
+      lowersDefaultCpuRequest: true,
     }),
   })
   .prefault({})

@@ -52,8 +52,8 @@ describe("consul:agents.cache", () => {
     assert.deepEqual([await readRequest("consul-agent", {}), await readRequest("consul-cache", {})], ["100m", "100m"]);
     assert.equal(await readRequest("consul-cache", { resources: { limits: { cpu: "50m" } } }), "50m");
 
-    const formerDefault = { requests: { cpu: "200m" }, limits: { cpu: "150m" } };
-    assert.equal(await readRequest("consul-cache", { resources: formerDefault }), "150m");
+    const tooHigh = { requests: { cpu: "200m" }, limits: { cpu: "150m" } };
+    await assert.rejects(readRequest("consul-cache", { resources: tooHigh }), /must be at least requests\.cpu/);
   });
 
   it("rejects values that nginx cannot use, and an address filter that the cache would defeat", async () => {
