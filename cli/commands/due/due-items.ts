@@ -100,5 +100,5 @@ function getNextGossipSettings({ gossip }: DueSettings): string {
 }
 
 function describeNextStep(settings: string): string {
-  return `the next step is to set ${settings} (${formatDocsPath("reference/rotation.md#rotate-manually")})`;
+  return `the next step is to set ${settings} (${formatDocsPath("operations/rotate.md#rotate-manually")})`;
 }

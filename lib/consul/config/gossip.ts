@@ -90,7 +90,7 @@ export function validateGossipKeyChange(currentTag: string, desiredTag: string):
         : "restore the previous value of consul:gossip.existingKey";
     return (
       `gossip key 1 would be replaced by a key that is not installed on any node: ${fix}. ` +
-      `To rotate the key, add a new generation (${formatDocsPath("reference/rotation.md#rotate-manually")})`
+      `To rotate the key, add a new generation (${formatDocsPath("operations/rotate.md#rotate-manually")})`
     );
   }
 
