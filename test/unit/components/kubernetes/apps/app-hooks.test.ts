@@ -10,7 +10,7 @@ import { readProjectFile } from "../../../../support/project/project-files";
 
 /** Parses the manual's YAML block that starts with a key. */
 function readManifest(key: string): unknown {
-  const blocks = readProjectFile("docs/reference/hooks.md").split(/```(?:yaml\n)?/);
+  const blocks = readProjectFile("docs/reference/controller.md").split(/```(?:yaml\n)?/);
   return parse(blocks.find((block) => block.startsWith(`${key}:`)) ?? "");
 }
 
