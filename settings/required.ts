@@ -14,7 +14,7 @@ interface RequiredSetting {
   readonly deployedValue: unknown;
   /** As the error names them. */
   readonly lines: { readonly deployed: string; readonly recommended: string };
-  readonly page: string;
+  readonly formatPage: () => string;
 }
 
 const requiredSettings: readonly RequiredSetting[] = [
@@ -26,14 +26,14 @@ const requiredSettings: readonly RequiredSetting[] = [
       deployed: `\`consul:version: ${earlierDefaultVersion}\``,
       recommended: `${recommendedVersion}, which upgrades a deployed stack irreversibly`,
     },
-    page: "reference/settings.md#choose-a-consul-version",
+    formatPage: () => formatDocsPath("reference/settings.md#choose-a-consul-version"),
   },
   {
     path: ["agents", "cache", "enabled"],
     isRequired: hasAgentPods,
     deployedValue: false,
     lines: { deployed: "`cache: { enabled: false }` to consul:agents", recommended: "true" },
-    page: "reference/cache.md#enable-the-cache",
+    formatPage: () => formatDocsPath("reference/cache.md#enable-the-cache"),
   },
   {
     path: ["springDiscovery"],
@@ -43,7 +43,7 @@ const requiredSettings: readonly RequiredSetting[] = [
       deployed: "`consul:springDiscovery: none`",
       recommended: "heartbeat, or http-check for Spring Cloud Consul before 3.1.3",
     },
-    page: "reference/discovery.md",
+    formatPage: () => formatDocsPath("reference/discovery.md"),
   },
   {
     path: ["backups"],
@@ -53,7 +53,7 @@ const requiredSettings: readonly RequiredSetting[] = [
       deployed: "`consul:backups: { enabled: false }`",
       recommended: "{ enabled: true }, which creates a volume",
     },
-    page: "operations/snapshots.md",
+    formatPage: () => formatDocsPath("operations/snapshots.md"),
   },
 ];
 
@@ -84,12 +84,12 @@ function listMissing(input: Input): RequiredSetting[] {
 }
 
 export function listMissingSettings(input: Input): ValidationIssue[] {
-  return listMissing(input).map(({ path, lines, page }) => ({
+  return listMissing(input).map(({ path, lines, formatPage }) => ({
     key: formatPath(path),
     value: undefined,
     message:
       `required. If the stack was deployed without it, add ${lines.deployed} to keep what is deployed. ` +
-      `Recommended: ${lines.recommended} (${formatDocsPath(page)})`,
+      `Recommended: ${lines.recommended} (${formatPage()})`,
   }));
 }
 

@@ -33,7 +33,9 @@ function fillIn(readme: unknown, account: unknown): unknown {
   }
   if (typeof readme !== "object") return typeof readme === "string" ? account : readme;
 
-  return Object.fromEntries(Object.entries(readme as Tree).map(([key, value]) => [key, fillIn(value, (account as Tree)[key])]));
+  return Object.fromEntries(
+    Object.entries(readme as Tree).map(([key, value]) => [key, fillIn(value, (account as Tree)[key])]),
+  );
 }
 
 for (const source of ["the README", "`init`"]) {
@@ -99,7 +101,9 @@ for (const source of ["the README", "`init`"]) {
       const runtime = { name: "nodejs", options: { typescript: false } };
       writeFileSync(join(app, "Pulumi.yaml"), stringify({ name: "billing", runtime, main: "index.js" }));
       await run("pulumi -C billing stack init app");
-      await run(`npx consul-alicloud secret appTokens.billing --stack ${stack} | pulumi -C billing config set --secret token`);
+      await run(
+        `npx consul-alicloud secret appTokens.billing --stack ${stack} | pulumi -C billing config set --secret token`,
+      );
       await run("pulumi -C billing up --yes --skip-preview --non-interactive");
 
       const credentials = listCredentials(parseState(await run(`pulumi stack export -s ${stack} --show-secrets`)));

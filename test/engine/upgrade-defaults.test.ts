@@ -24,7 +24,8 @@ const stack = "prod";
 const commit = "git add --all && git -c user.name=t -c user.email=t@example.com commit --quiet --no-gpg-sign -m change";
 
 /** Entries of the region's log that neither stop an instance nor restart Consul. */
-const nonDisruptiveEvent = /: (user data stored|\S+apply\.sh \S+ reload|provider updated tags|\S+stale-credentials\.sh .*)$/;
+const nonDisruptiveEvent =
+  /: (user data stored|\S+apply\.sh \S+ reload|provider updated tags|\S+stale-credentials\.sh .*)$/;
 
 interface Case {
   readonly title: string;
@@ -36,7 +37,11 @@ interface Case {
 
 const cases: readonly Case[] = [
   { title: "the README's stack file", readStackFile: readReadmeStackFile, missing: ["agents.cache.enabled"] },
-  { title: "the stack file from `init`", readStackFile: (source) => readProjectFile(initStackFile, source), missing: [] },
+  {
+    title: "the stack file from `init`",
+    readStackFile: (source) => readProjectFile(initStackFile, source),
+    missing: [],
+  },
   {
     title: "a ConsulCluster without a version, with an application",
     readStackFile: (source) => readReadmeStackFile(source).replace(/.*consul:version.*\n/, ""),
@@ -81,7 +86,8 @@ for (const { title, readStackFile, change, isComponent, missing } of cases) {
       writeFileSync(project.stackFile, stringify({ ...file, config: own }));
 
       if (!isComponent) project.useFakeServers();
-      else project.writeProgram(`export = { ...new ConsulCluster("consul", ${JSON.stringify(args)}, {}, transports) };`);
+      else
+        project.writeProgram(`export = { ...new ConsulCluster("consul", ${JSON.stringify(args)}, {}, transports) };`);
     }
 
     async function inspect() {
@@ -100,13 +106,8 @@ for (const { title, readStackFile, change, isComponent, missing } of cases) {
     function runCli(args: string): ReturnType<Project["run"]> {
       const code = `
         const [cloud] = ${formatFakeTransports()};
-        require("./cli/framework/command").runCliAndExit(require("./cli/main").createProgram(), [
-          require("./cli/commands/recover/command").createRecoverCommand(cloud),
-          require("./cli/commands/rotate/command").createRotateCommand(cloud),
-          require("./cli/commands/snapshot/command").createSnapshotCommand({ cloud }),
-          require("./cli/commands/status/command").createStatusCommand(cloud),
-          require("./cli/commands/preview/command").previewCommand,
-        ]);`;
+        require("./lib/alicloud/ecs-api").ecsApi = () => cloud;
+        require("./cli/main").main();`;
       return project.run(`node --require ./lib/typescript-loader.js -e '${code}' consul-alicloud ${args}`);
     }
 
@@ -178,6 +179,14 @@ for (const { title, readStackFile, change, isComponent, missing } of cases) {
       });
     }
 
+    if (missing.length > 0) {
+      it("has no resource changed by those lines", async () => {
+        install(source);
+
+        await project.expectSuccess("pulumi preview --expect-no-changes --non-interactive");
+      });
+    }
+
     it("passes the check of the pull request that upgrades it", async () => {
       const forge = await startFakeForge();
       defer(() => forge.stop());
@@ -188,7 +197,8 @@ for (const { title, readStackFile, change, isComponent, missing } of cases) {
       const env = { ...project.envVars };
       Object.assign(project.envVars, forge.getEnv("gitlab", "pull request"));
       const { status, text } = await runCli(`preview ${stack} --live --comment`);
-      for (const name of Object.keys(project.envVars)) if (!(name in env)) Reflect.deleteProperty(project.envVars, name);
+      for (const name of Object.keys(project.envVars))
+        if (!(name in env)) Reflect.deleteProperty(project.envVars, name);
 
       equal(status, 0, text);
       if (missing.length > 0 && !isComponent) match(forge.comments.join(), /exportSecrets` is turned off/);
@@ -209,5 +219,17 @@ for (const { title, readStackFile, change, isComponent, missing } of cases) {
       await expectUnchangedAfterUpdate();
       if (!isComponent) deepEqual(await listExportedSecrets(), []);
     });
+
+    if (missing.length > 0) {
+      it("takes a snapshot before a Consul upgrade, also without a schedule", async () => {
+        config = { ...config, "consul:version": isComponent ? "2.1.1" : "2.1.2", "consul:backups": { enabled: false } };
+        install(programDir);
+        await project.expectSuccess(project.up);
+
+        const events = drainLog(project.regionFile).filter((event) => /files\.sh save|install\.sh/.test(event));
+        match(events[0] ?? "", /files\.sh save \S+ upgrade /);
+        equal(events.length, 4);
+      });
+    }
   });
 }

@@ -5,7 +5,7 @@ import ts from "typescript";
 import { toPolicyResource } from "../../cli/commands/preview/preview";
 import { ProgramRun } from "../../cli/offline/run-program";
 import { programDir } from "../../cli/project/paths";
-import { pinnedVersion } from "../../lib/consul/versions/releases";
+import { recommendedVersion } from "../../lib/consul/versions/releases";
 import { findViolations } from "../../policy/rules";
 import {
   createExampleRepository,
@@ -166,7 +166,7 @@ describe("the TypeScript example, in a separate repository with the outputs pack
 
     const job = getManifest(result, "Job").spec.template.spec.containers[0];
     deepEqual(job?.command, ["consul", "kv", "put", "config/orders/data", "@/settings/data"]);
-    equal(job.image, `hashicorp/consul:${pinnedVersion}`);
+    equal(job.image, `hashicorp/consul:${recommendedVersion}`);
 
     const secret = job.env.find(({ name }) => name === "CONSUL_HTTP_TOKEN")?.valueFrom as {
       secretKeyRef: { name: string };

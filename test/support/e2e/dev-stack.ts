@@ -17,6 +17,7 @@ import { createStacks, StackConfig, Stacks, StacksOptions } from "./stacks";
 import { consulNamespace } from "./testbed";
 import { apps, createAppNamespace } from "./workload";
 import { expectNoLostWrites } from "./write-load";
+import { readStoredOutput } from "../engine/credentials";
 
 export const serverPods = ["consul-server-0", "consul-server-1", "consul-server-2"] as const;
 
@@ -107,8 +108,8 @@ export class DevStack {
     return eventually(`consul ${args.join(" ")} fails`, () => this.exec(serverPods[0], "consul", ...args));
   }
 
-  async readOutput(name: string): Promise<string> {
-    return (await this.stacks.pulumi(`stack output ${name} --show-secrets -s dev 2>/dev/null`)).trim();
+  readOutput(name: string): Promise<string> {
+    return readStoredOutput((args) => this.stacks.pulumi(args), name, "dev");
   }
 
   listPods(component: Component): Promise<V1Pod[]> {

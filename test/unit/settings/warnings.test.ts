@@ -97,7 +97,7 @@ describe("warnings for values that work but are risky", () => {
 });
 
 describe("warnings for a prod stack", () => {
-  const bare = { backups: undefined, alerts: undefined, monitoring: undefined };
+  const bare = { alerts: undefined, monitoring: undefined };
 
   function listMissing(stack: string, changes: object): string[] {
     const settings = {
@@ -107,9 +107,9 @@ describe("warnings for a prod stack", () => {
     return collectWarnings(settings).flatMap((warning) => /^consul:(\w+) .* prod stack/.exec(warning)?.[1] ?? []);
   }
 
-  it("name missing backups, and the kind of alerts that the servers' platform has", () => {
-    deepEqual(listMissing("prod", bare), ["backups", "alerts"]);
-    deepEqual(listMissing("dev", { ...bare, environment: "prod" }), ["backups", "monitoring"]);
+  it("name the kind of alerts that the servers' platform has", () => {
+    deepEqual(listMissing("prod", bare), ["alerts"]);
+    deepEqual(listMissing("dev", { ...bare, environment: "prod" }), ["monitoring"]);
   });
 
   it("accept a webhook or alert rules, but not a dashboard alone", () => {
