@@ -20,8 +20,9 @@ export function findObjectDefect(item: Item): Defect | undefined {
 function checkService(registration: Json, name: string): string | undefined {
   const service = (registration.Service ?? {}) as Json;
   const addresses = [registration.Address, service.Address].filter((address) => typeof address === "string");
-  if (!addresses.every(isHost))
+  if (!addresses.every(isHost)) {
     return "Address: must be only a host name or IP address. The port belongs in Service.Port";
+  }
 
   const [, serviceId] = splitName(name);
   const checks = [registration.Check, registration.Checks].flat().filter(Boolean) as Json[];
@@ -54,8 +55,9 @@ function checkQuery(query: Json): string | undefined {
 }
 
 function checkEntry(entry: Json, name: string): string | undefined {
-  if (/.\*|\*./.test(splitName(name)[1]))
+  if (/.\*|\*./.test(splitName(name)[1])) {
     return "Name: Consul matches no prefix or pattern. Write an entry for each service";
+  }
 
   const protocol = entry.Protocol ?? (entry.Config as Json | null | undefined)?.protocol;
   const isUnknown = typeof protocol === "string" && protocol !== "" && !protocols.includes(protocol.toLowerCase());

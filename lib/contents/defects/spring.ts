@@ -73,8 +73,9 @@ function findTab(text: string): string | undefined {
   for (const lexeme of new Lexer().lex(text)) {
     const isScalar = previous[1] === CST.SCALAR;
     const followsScalar = previous[0] === CST.SCALAR && !previous[1]?.endsWith("\n");
-    if (!isScalar && !followsScalar && /^ *\t/.test(lexeme))
+    if (!isScalar && !followsScalar && /^ *\t/.test(lexeme)) {
       return `line ${line}: YAML needs spaces instead of this tab`;
+    }
 
     line += lexeme.split("\n").length - 1;
     previous = [previous[1] ?? "", lexeme];
