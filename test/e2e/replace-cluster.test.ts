@@ -62,6 +62,12 @@ describe("docs/operations/replace-cluster.md", function () {
   const runConsul = (args: string): Promise<string> =>
     elementAt(stacks.region.machines).run(`CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token consul ${args}`);
 
+  // A token file would take precedence over `-token`.
+  const useOldToken = (): Promise<string> =>
+    elementAt(stacks.region.machines).run(
+      `env -u CONSUL_HTTP_TOKEN_FILE consul acl token read -self -token ${oldToken}`,
+    );
+
   async function listAclIds(): Promise<string[]> {
     const list = async (kind: string) =>
       JSON.parse(await runConsul(`acl ${kind} list -format=json`)) as { ID?: string; AccessorID?: string }[];
@@ -156,6 +162,7 @@ describe("docs/operations/replace-cluster.md", function () {
     aclBefore = { withoutAgents, ofFirstCluster: (await listAclIds()).filter((id) => !withoutAgents.includes(id)) };
     const readToken = ["get", "secret", "-n", appNamespace, "stock-consul-token", "--output=jsonpath={.data.token}"];
     oldToken = atob(await first.kubectl.run(readToken));
+    ok((await useOldToken()).includes(oldToken));
 
     const outputs = await run("pulumi stack output apps --stack prod-agents --json");
     const { controller } = (JSON.parse(outputs) as { stock: { controller?: ControllerFields } }).stock;
@@ -246,24 +253,6 @@ describe("docs/operations/replace-cluster.md", function () {
     page.assertComplete();
   });
 
-  it("leaves no token, policy or node of the first cluster, and keeps the application's keys", async () => {
-    const remaining = await listAclIds();
-    const { withoutAgents, ofFirstCluster } = aclBefore;
-
-    // A token and a policy for each application, and for the controller.
-    equal(ofFirstCluster.length, 2 * (apps.length + 1));
-    deepEqual(
-      ofFirstCluster.filter((id) => remaining.includes(id)),
-      [],
-    );
-    equal(remaining.length, withoutAgents.length + ofFirstCluster.length);
-    await rejects(runConsul(`acl token read -self -token ${oldToken}`), /ACL not found/);
-
-    const nodes = (await runConsul("members")) + (await runConsul("catalog nodes"));
-    for (const { name } of first.nodes) doesNotMatch(nodes, new RegExp(`${name} `));
-    match(await runConsul("kv get state/stock/limit"), /^7$/m);
-  });
-
   it("has failed no call, lookup or configuration read", async () => {
     await waitForInstances(second, 2);
 
@@ -281,5 +270,23 @@ describe("docs/operations/replace-cluster.md", function () {
         deepEqual({ failedCalls, failedHttp, failedKv, failedStarts }, none, formatChanges(samples).join("\n"));
       }
     }
+  });
+
+  it("leaves no token, policy or node of the first cluster, and keeps the application's keys", async () => {
+    const remaining = await listAclIds();
+    const { withoutAgents, ofFirstCluster } = aclBefore;
+
+    // A token and a policy for each application, and for the controller.
+    equal(ofFirstCluster.length, 2 * (apps.length + 1));
+    deepEqual(
+      ofFirstCluster.filter((id) => remaining.includes(id)),
+      [],
+    );
+    equal(remaining.length, withoutAgents.length + ofFirstCluster.length);
+    await rejects(useOldToken(), /ACL not found/);
+
+    const nodes = (await runConsul("members")) + (await runConsul("catalog nodes"));
+    for (const { name } of first.nodes) doesNotMatch(nodes, new RegExp(`${name} `));
+    match(await runConsul("kv get state/stock/limit"), /^7$/m);
   });
 });
