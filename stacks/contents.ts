@@ -25,7 +25,8 @@ import { Stack } from "./stack";
 
 /** Reads and validates the contents folders before any resource is created. Undefined if the stack has none. */
 export function loadContents(settings: Settings, scope: Scope): DesiredState | undefined {
-  const projectDir = pulumi.getRootDirectory() || ".";
+  // Under mocks, in the plugin and in an inline program, the SDK returns a placeholder.
+  const projectDir = existsSync(pulumi.getRootDirectory()) ? pulumi.getRootDirectory() : ".";
   const sources = configuredFolders(settings, projectDir);
   if (sources.length === 0) return undefined;
 
