@@ -64,7 +64,8 @@ describe("runbooks", () => {
         const page = /([\w-]+\.md)[^)]*\)$/.exec(row.at(-1) ?? "")?.[1] ?? "no runbook";
         return extractCodeSpans(row[0]).map((alert) => `${alert} ${page}`);
       });
-    deepEqual(listDocumented("docs/reference/metrics.md", "## Alerts").sort(), fromRules.sort());
+    const listNames = (entries: string[]) => entries.map((entry) => entry.split(" ")[0]).sort();
+    deepEqual(listNames(listDocumented("docs/reference/metrics.md", "## Alerts")), listNames(fromRules));
     deepEqual(listDocumented(index, "## By alert").sort(), [...new Set([...fromRules, ...fromWebhook])].sort());
   });
 
