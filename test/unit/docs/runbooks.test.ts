@@ -65,7 +65,7 @@ describe("runbooks", () => {
         return extractCodeSpans(row[0]).map((alert) => `${alert} ${page}`);
       });
     const listNames = (entries: string[]) => entries.map((entry) => entry.split(" ")[0]).sort();
-    deepEqual(listNames(listDocumented("docs/reference/metrics.md", "## Alerts")), listNames(fromRules));
+    deepEqual(listNames(listDocumented("docs/operations/monitoring.md", "## Alerts")), listNames(fromRules));
     deepEqual(listDocumented(index, "## By alert").sort(), [...new Set([...fromRules, ...fromWebhook])].sort());
   });
 
