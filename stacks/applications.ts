@@ -23,7 +23,8 @@ import { Agents } from "./agents";
 import { connectToConsul } from "./contents";
 import { ConsulOutputs } from "./outputs";
 import { Servers } from "./server-types";
-import { getStackName, Stack } from "./stack";
+import { Stack } from "./stack";
+import { protectTokens, recordAppsOwner } from "./token-owner";
 
 type App = NonNullable<Settings["apps"]>[number];
 
@@ -34,7 +35,8 @@ const metricsTokenName = "consul-metrics";
  * Creates the ACL tokens of applications and add-ons, and the auth method for Kubernetes service accounts. Returns
  * undefined if none of these is needed.
  */
-export function createTokens({ settings, scope, cluster }: Stack, servers: Servers): AccessTokens | undefined {
+export function createTokens(stack: Stack, servers: Servers): AccessTokens | undefined {
+  const { settings, scope, cluster } = stack;
   const { apps, logins, gate } = settings;
   const holders = (apps ?? []).map(buildAppTokenHolder);
   if (cluster) holders.push(...listAddOnTokenHolders(cluster, servers));
@@ -44,8 +46,8 @@ export function createTokens({ settings, scope, cluster }: Stack, servers: Serve
   if (!managesTokens) return undefined;
 
   const name = getAccessName(scope.name);
-  const stackName = getStackName();
   const hasTokensInUse = holders.length > 0 || (logins?.namespaces ?? []).length > 0;
+  const stackName = recordAppsOwner(stack);
   const commonArgs = { holders, stackName, protect: settings.protect && hasTokensInUse };
   // Tokens need only a leader, not a fully healthy cluster, so a leaked token can be revoked while a server is down.
   const dependsOn = servers.created;
@@ -65,6 +67,7 @@ export function createTokens({ settings, scope, cluster }: Stack, servers: Serve
 
   // These wait for the Job, so the auth method exists by the time an application can read its name.
   createLoginConfigMaps(cluster, stackName, access);
+  protectTokens(stack, access, hasTokensInUse);
   return access;
 }
 

@@ -9,7 +9,8 @@ import { buildAgentOverrides, resolveServerApi } from "../lib/consul/config/exis
 import { ExistingServersSettings, Settings } from "../settings";
 import type { Expiry } from "./outputs";
 import type { ServerOutputs, Servers } from "./server-types";
-import { getStackName, Stack } from "./stack";
+import { Stack } from "./stack";
+import { recordAgentsOwner } from "./token-owner";
 
 type ExistingServers = Pick<Servers, "outputs" | "addresses"> & Partial<Pick<Servers, "ready">>;
 
@@ -56,10 +57,11 @@ function toSecretOrEmpty(value: pulumi.Input<string> | undefined): pulumi.Output
 
 /** Generates the agents' ACL token, and runs a Job that creates it on the existing servers. */
 function createAgentToken(
-  { settings, scope }: Stack,
+  stack: Stack,
   cluster: ClusterAccess,
   serverOutputs: TokenJobArgs["serverOutputs"],
 ): { agentToken: pulumi.Output<string>; access: pulumi.Resource } {
+  const { settings, scope } = stack;
   const { agentGeneration, agentsWriteServices } = settings.tokens;
   const createToken = (generation: number) => createRandomToken(`${scope.name}-agent-token-${generation}`, scope.opts);
 
@@ -68,15 +70,15 @@ function createAgentToken(
   // The previous token stays valid, because agents use it until the rollout reaches them.
   if (agentGeneration > 1) validTokens.push(createToken(agentGeneration - 1));
 
-  // Use a separate owner. The applications' Job revokes every token of its owner that is not on its own list.
-  const owner = { ...getStackName(), stack: `${pulumi.getStack()} (agents)` };
+  const name = `${scope.name}-agents-access`;
+  const owner = recordAgentsOwner(stack, name);
   const rules = buildAgentRules(settings.version, [], agentsWriteServices);
   const objects = pulumi
-    .all(validTokens)
-    .apply((secrets) => buildGrantObjects(owner, [{ name: "agents", rules, secrets }]));
+    .all([owner, pulumi.all(validTokens)])
+    .apply(([owner, secrets]) => buildGrantObjects(owner, [{ name: "agents", rules, secrets }]));
 
   const access = new AccessTokens(
-    `${scope.name}-agents-access`,
+    name,
     {
       holders: [],
       extraObjects: pulumi.secret(objects),

@@ -2,7 +2,7 @@ import * as pulumi from "@pulumi/pulumi";
 import { getOperation } from "../components/pulumi/run";
 import type { Settings } from "../settings";
 import { checkSize, listSizeWarnings, measureAclSecret, measureConfig } from "../settings/size-limits";
-import { getStackName } from "./stack";
+import { getStackName } from "./token-owner";
 
 /**
  * Warns near a limit. If the config is over its own, the program has not started, unless the system is not Linux.

@@ -240,6 +240,7 @@ const table = {
   "engine/ecs-servers": { tier: "release" },
   "engine/operation-lock": { tier: "release" },
   "engine/kubernetes-guards": { tier: "release", needs: ["kubernetes"] },
+  "engine/removals": { tier: "release", needs: ["kubernetes"] },
   "engine/teams": { tier: "release", needs: ["kubernetes"] },
   "engine/failures": { tier: "release", needs: ["kubernetes", "pulumi-sdk"] },
   "engine/upgrade": { tier: "release" },

@@ -15,12 +15,15 @@ import { resolveOutput } from "../pulumi/resolve-output";
 export class Grants extends pulumi.ComponentResource {
   constructor(
     name: string,
-    args: GrantsArgs,
+    args: Omit<GrantsArgs, "owner"> & { readonly owner: pulumi.Output<string> },
     objects: pulumi.Output<AclObject[]>,
     opts: pulumi.ComponentResourceOptions,
   ) {
     const isDestroy = getOperation() === "destroy";
-    const sync = async () => runStep({ log: createLog() }, steps.syncGrants, name, args, await resolveOutput(objects));
+    const sync = async (): Promise<void> => {
+      const resolved = { ...args, owner: await resolveOutput(args.owner) };
+      await runStep({ log: createLog() }, steps.syncGrants, name, resolved, await resolveOutput(objects));
+    };
     const hook = createHook(name, isDestroy ? {} : { apply: sync });
     const hooks = { beforeCreate: [hook], beforeUpdate: [hook] };
     const grants = pulumi.unsecret(objects.apply((resolved) => resolved.map(omitSecret)));

@@ -3,6 +3,7 @@ import { createLocalClient, getLocalServers } from "../../cli/local-cluster/cont
 import { syncGrants } from "../../lib/update/changes/acl";
 import { deriveAccessorId } from "../../lib/consul/acl/objects";
 import { buildAppRules, buildGrantObjects, getGrantOwner, Grant, StackName } from "../../lib/consul/acl/applications";
+import { buildLoginObjects, getAuthMethodName } from "../../lib/consul/acl/logins";
 import type { Send } from "../../lib/consul/api/client";
 import { cloudAssistantLimits } from "../../lib/transport/encrypted-exchange";
 import { NonRetryableError } from "../../lib/transport/transport";
@@ -60,6 +61,28 @@ describe("syncGrants through a server's host", function () {
     deepEqual(await filterExisting(1, 2, 5), [5]);
     const policies = await cluster.api("server-1").get<{ Name: string }[]>("acl/policies");
     deepEqual(policies.filter(({ Name }) => Name.startsWith("app_")).length, 1);
+  });
+
+  it("deletes the auth method of a stack that no longer has a cluster", async () => {
+    const api = cluster.api("server-1");
+    const token = [{ alg: "RS256" }, {}, {}].map((part) => Buffer.from(JSON.stringify(part)).toString("base64url"));
+    const reviewer = {
+      apiServer: "https://127.0.0.1:6443",
+      caCertificate: cluster.caCertificate,
+      token: token.join("."),
+    };
+    for (const stack of [prod, other]) {
+      const login = { namespace: "web", serviceAccounts: [], kv: { read: [], write: [] } };
+      await api.put("acl/auth-method", JSON.parse(buildLoginObjects(stack, [login], reviewer).at(-1)?.content ?? ""));
+    }
+
+    await sync([]);
+
+    const methods = await api.get<{ Name: string }[]>("acl/auth-methods");
+    deepEqual(
+      methods.map(({ Name }) => Name),
+      [getAuthMethodName(other)],
+    );
   });
 
   it("reports a policy that Consul rejects, and still creates the other tokens", async () => {

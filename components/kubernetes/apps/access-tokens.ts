@@ -36,7 +36,7 @@ export interface TokenHolder {
 
 interface CommonArgs {
   readonly holders: readonly TokenHolder[];
-  readonly stackName: StackName;
+  readonly stackName: pulumi.Input<StackName>;
   /** Protects the resources that revoke tokens, so that they cannot be deleted while tokens are still in use. */
   readonly protect: boolean;
   /** Additional ACL objects to apply. Secret. */
@@ -92,15 +92,15 @@ export class AccessTokens extends pulumi.ComponentResource {
       secrets: validTokens,
     }));
     const objects = pulumi
-      .all([grants, extraObjects])
-      .apply(([grants, extraObjects]) => [...buildGrantObjects(stackName, grants), ...extraObjects]);
+      .all([stackName, grants, extraObjects])
+      .apply(([stackName, grants, extraObjects]) => [...buildGrantObjects(stackName, grants), ...extraObjects]);
 
     let applied: pulumi.Resource;
     if ("job" in args) {
       this.createJob = prepareAclJob(name, args, pulumi.secret(objects), this);
       applied = this.createJob(name, { keep: holders.find(({ rotatesWith }) => rotatesWith)?.name });
     } else {
-      const grantsArgs = { ...args.servers, owner: getGrantOwner(stackName) };
+      const grantsArgs = { ...args.servers, owner: pulumi.output(stackName).apply(getGrantOwner) };
       applied = new Grants(`${name}-grants`, grantsArgs, pulumi.secret(objects), {
         parent: this,
         protect: args.protect,
@@ -189,7 +189,7 @@ function prepareAclJob(
         { name: "CONSUL_HTTP_ADDR", value: urls.apply((urls) => urls.join(" ")) },
         { name: "CONSUL_CACERT", value: `${podLayout.configDir}/ca.pem` },
         { name: "CONSUL_HTTP_TOKEN_FILE", value: `${podLayout.secretDir}/management-token` },
-        { name: "ACL_OWNER", value: getGrantOwner(stackName) },
+        { name: "ACL_OWNER", value: pulumi.output(stackName).apply(getGrantOwner) },
         ...(keep === undefined ? [] : [{ name: "ACL_KEEP", value: keep }]),
       ],
       resources: { requests: { cpu: "10m", memory: "32Mi" }, limits: { memory: "64Mi" } },

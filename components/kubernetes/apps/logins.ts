@@ -9,6 +9,7 @@ import { AclObject } from "../../../lib/consul/acl/objects";
 import { StackName } from "../../../lib/consul/acl/applications";
 import { buildLoginObjects, getAuthMethodName } from "../../../lib/consul/acl/logins";
 import { buildLabels } from "../../../lib/kubernetes/labels";
+import { loginConfigMapName } from "../../../lib/update/resource-names";
 import { unknownUnlessCreated } from "../../pulumi/resolve-output";
 import { ClusterAccess } from "../cluster/cluster";
 import { Component, createComponent } from "../cluster/objects";
@@ -23,7 +24,10 @@ type SecretData = Readonly<Record<string, string>>;
  * the reviewer is deleted when `consul:logins` is removed.
  * @returns the ACL objects of the auth method. Secret.
  */
-export function createLogins(cluster: ClusterAccess, stackName: StackName): pulumi.Input<readonly AclObject[]> {
+export function createLogins(
+  cluster: ClusterAccess,
+  stackName: pulumi.Output<StackName>,
+): pulumi.Input<readonly AclObject[]> {
   const { logins, protect } = cluster.settings;
   if (logins === undefined) return [];
 
@@ -40,7 +44,8 @@ export function createLogins(cluster: ClusterAccess, stackName: StackName): pulu
   const tokenSecret = createReviewerToken(component, account);
   if (loginNamespaces.size === 0) return [];
 
-  const objects = unknownUnlessCreated(tokenSecret, tokenSecret.data).apply((data: SecretData | undefined) =>
+  const reviewer: pulumi.Output<SecretData | undefined> = unknownUnlessCreated(tokenSecret, tokenSecret.data);
+  const objects = pulumi.all([stackName, reviewer]).apply(([stackName, data]) =>
     buildLoginObjects(stackName, logins.namespaces, {
       // The URL at which the Consul servers reach the API server.
       apiServer: logins.apiServer ?? "https://kubernetes.default.svc",
@@ -103,12 +108,12 @@ function decodeSecretValue(data: SecretData | undefined, key: string): string {
 /** Publishes the auth method's name to applications, in a `consul-login` ConfigMap in each of their namespaces. */
 export function createLoginConfigMaps(
   { settings, scope, provider }: ClusterAccess,
-  stackName: StackName,
+  stackName: pulumi.Output<StackName>,
   dependsOn: pulumi.Resource,
 ): void {
   for (const namespace of new Set(settings.logins?.namespaces.map((login) => login.namespace))) {
-    const metadata = { name: "consul-login", namespace, labels: buildLabels("logins") };
-    const data = { method: getAuthMethodName(stackName) };
+    const metadata = { name: loginConfigMapName, namespace, labels: buildLabels("logins") };
+    const data = { method: stackName.apply(getAuthMethodName) };
     new ConfigMap(`${scope.name}-login-${namespace}`, { metadata, data }, { ...scope.opts, provider, dependsOn });
   }
 }
