@@ -3,7 +3,6 @@ import { z } from "zod";
 import { listAppServices, snapshotMetricsKey } from "../lib/consul/acl/applications";
 import { reservedServices } from "../lib/consul/acl/logins";
 import { normalizeSpringServiceName } from "../lib/consul/acl/presets";
-import { validatePolicy } from "../lib/consul/acl/rules";
 import { springDiscoveryModes } from "../lib/apps/spring-environment";
 import { contents } from "./contents";
 import { reportDuplicates, rule } from "./validation";
@@ -27,12 +26,7 @@ const expectedPrefix = "a KV prefix such as config/orders/, with no quotes or le
 const reservedPrefix = `${dirname(snapshotMetricsKey)}/`;
 
 /** Consul takes every character of a prefix literally. A final `*` is removed, because `services` has that form. */
-const readPrefix = text(expectedPrefix, prefixPattern, (value) => /^\*+$|\p{Cc}/u.test(value))
-  .overwrite((value) => value.replace(/\*+$/, ""))
-  .refine((prefix) => !/[*{}]/.test(prefix), {
-    error: "must be a literal prefix: Consul expands no wildcard, list or variable. List each prefix",
-    abort: true,
-  });
+const readPrefix = text(expectedPrefix, prefixPattern).overwrite((value) => value.replace(/(?<=[^*])\*+$/, ""));
 const writePrefix = readPrefix.refine(
   (prefix) => !reservedPrefix.startsWith(prefix) && !prefix.startsWith(reservedPrefix),
   { error: `must be ${expectedPrefix}, that does not overlap the reserved prefix ${reservedPrefix}` },
@@ -50,7 +44,6 @@ export const permissions = {
     .prefault({})
     .describe("KV permissions of the application."),
   policy: text("a string of Consul ACL rules")
-    .refine((policy) => validatePolicy(policy) === undefined, { error: ({ input }) => validatePolicy(String(input)) })
     .optional()
     .describe("Additional rules in Consul's ACL policy language, as HCL or JSON."),
   preset: oneOf("spring")

@@ -1,6 +1,6 @@
 export { loadCloudConfig } from "./cloud";
 export { loadSettings, readDeployedSettings, readSettings } from "./load";
-export { parseSettings } from "./parse";
+export { parseDeployedSettings, parseSettings } from "./parse";
 export type * from "./schema";
 export { jsonSchema, schema } from "./schema";
 export { SettingsError } from "./validation";

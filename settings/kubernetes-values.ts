@@ -127,8 +127,8 @@ interface ResourceDefaults {
   readonly cpu: string;
   readonly memory: string;
   readonly memoryLimit: string;
-  /** Whether a CPU limit may be below the default request. The component must lower the request. */
-  readonly lowersDefaultCpuRequest?: boolean;
+  /** Whether the component lowers the CPU request to the limit. */
+  readonly lowersCpuRequest?: boolean;
 }
 
 export const resources = (defaults: ResourceDefaults) =>
@@ -156,7 +156,7 @@ export const resources = (defaults: ResourceDefaults) =>
         for (const resource of ["cpu", "memory"] as const) {
           const limit = limits[resource];
           if (limit === undefined || parseQuantity(requests[resource]) <= parseQuantity(limit)) continue;
-          if (resource === "cpu" && defaults.lowersDefaultCpuRequest && requests.cpu === defaults.cpu) continue;
+          if (resource === "cpu" && defaults.lowersCpuRequest) continue;
           report(
             ["limits", resource],
             `must be at least requests.${resource} (${requests[resource]}): Kubernetes rejects a pod whose request exceeds its limit`,

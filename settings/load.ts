@@ -2,8 +2,7 @@ import { RunError } from "@pulumi/pulumi/errors";
 import { z } from "zod";
 import { isNestedTooDeeply, nestingError } from "../lib/util/nesting";
 import { describeMisplacedKeys } from "./misplaced-keys";
-import { parseSettings } from "./parse";
-import { completeDeployedSettings } from "./required";
+import { parseDeployedSettings, parseSettings } from "./parse";
 import { PlainSettings, schema, Settings } from "./schema";
 import { loadSdk } from "./sdk";
 import { collectWarnings } from "./warnings";
@@ -42,8 +41,7 @@ export function readSettings(config: Readonly<Record<string, string>>, project =
 
 /** Like `readSettings`, for a stack that is deployed. Its config may lack settings that are required for an update. */
 export function readDeployedSettings(config: Readonly<Record<string, string>>): PlainSettings {
-  const input = completeDeployedSettings(decodeSettings(config, "consul"));
-  return parseSettings(input, isSecretSetting, config["alicloud:region"]);
+  return parseDeployedSettings(decodeSettings(config, "consul"), isSecretSetting, config["alicloud:region"]);
 }
 
 /** Whether a top-level setting of the running program is secret, or has a secret in it. */

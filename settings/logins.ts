@@ -41,7 +41,6 @@ const login = z
       if (services === undefined && serviceAccounts.length === 0) {
         report(["preset"], "requires `serviceAccounts` or `services`, because its rules contain the service names");
       }
-      if (services?.length === 0) report(["services"], "must list a service with `preset`, or be omitted");
       for (const [i, service] of (services ?? []).entries()) {
         const error = validatePresetService(service);
         if (error !== undefined) report(["services", i], error);
@@ -51,7 +50,7 @@ const login = z
 
 export const logins = z
   .strictObject({
-    apiServer: text(expectedApiServer, /^https:\/\/[A-Za-z0-9.-]+(:\d{1,5})?$/, (url) => !URL.canParse(url))
+    apiServer: text(expectedApiServer, /^https:\/\/[A-Za-z0-9.-]+(:\d{1,5})?$/)
       .optional()
       .describe(
         "URL at which the Consul servers reach the Kubernetes API server. Required unless the servers run on Kubernetes.",

@@ -17,6 +17,8 @@ const keyPrefixes = list(keyPrefix, "a list of KV prefixes").refine(
   { error: `must be at most ${maxPrefixBytes} bytes in total: use fewer, shorter prefixes` },
 );
 
+export const defaultCacheCpuRequest = "100m";
+
 export const nodeCache = z
   .strictObject({
     enabled: flag
@@ -32,10 +34,10 @@ export const nodeCache = z
     maxAge: maxAge.default("1h").describe("Maximum age of an answer that is served when no agent can respond."),
     keyPrefixes: keyPrefixes.default(["config/"]).describe("KV prefixes whose reads may get an old answer."),
     resources: resources({
-      cpu: "100m",
+      cpu: defaultCacheCpuRequest,
       memory: "32Mi",
       memoryLimit: "512Mi",
-      lowersDefaultCpuRequest: true,
+      lowersCpuRequest: true,
     }),
   })
   .prefault({})

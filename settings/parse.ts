@@ -1,7 +1,8 @@
 import { mergeConfig } from "../lib/consul/config/tree";
 import { getMigrationOverrides } from "../lib/consul/migration/compatibility";
 import { dns } from "./cluster";
-import { getServerPlatform, listMissingSettings } from "./required";
+import { rejectIneffectiveSettings } from "./ineffective";
+import { completeDeployedSettings, getServerPlatform, listMissingSettings } from "./required";
 import { crossBlockRules } from "./rules";
 import { jsonSchema, ParsedSettings, PlainSettings, schema } from "./schema";
 import { describeUnknownKey } from "./suggestion";
@@ -19,9 +20,27 @@ export function parseSettings(
   isSecret: (key: string) => boolean = () => false,
   region?: string,
 ): PlainSettings {
+  return parseWithRules([...crossBlockRules, rejectIneffectiveSettings], input, isSecret, region);
+}
+
+/** Like `parseSettings`, for settings that any release has deployed. They need not be fit for an update. */
+export function parseDeployedSettings(
+  input: Readonly<Record<string, unknown>>,
+  isSecret: (key: string) => boolean = () => false,
+  region?: string,
+): PlainSettings {
+  return parseWithRules(crossBlockRules, completeDeployedSettings(input), isSecret, region);
+}
+
+function parseWithRules(
+  rules: typeof crossBlockRules,
+  input: Readonly<Record<string, unknown>>,
+  isSecret: (key: string) => boolean,
+  region: string | undefined,
+): PlainSettings {
   const schemaWithRules = schema.check(
     rule((settings, report) => {
-      for (const validate of crossBlockRules) validate(settings, report, region);
+      for (const validate of rules) validate(settings, report, region);
     }),
   );
 

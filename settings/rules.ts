@@ -223,16 +223,11 @@ function validateExportSecrets({ exportSecrets, servers }: ParsedSettings, repor
   report(["exportSecrets"], "must be true for local servers, which have no Pulumi state to keep the secrets in");
 }
 
-const inClusterApiServer = /^https:\/\/kubernetes(\.default(\.svc[^:]*)?)?(:|$)/;
-
 function validateLogins({ version, servers, logins }: ParsedSettings, report: IssueReporter): void {
   if (!logins) return;
 
   if (logins.apiServer === undefined && servers?.platform !== "kubernetes") {
     report(["logins", "apiServer"], `required unless the servers run on Kubernetes; must be ${expectedApiServer}`);
-  }
-  if (servers?.platform === "ecs" && inClusterApiServer.test(logins.apiServer ?? "")) {
-    report(["logins", "apiServer"], "resolves only inside Kubernetes. Use the cluster's internal API server endpoint");
   }
   if (servers && logins.namespaces.length > 0 && !supportsPolicyBinding(version)) {
     report(["logins"], `requires Consul 1.18.0 or later (consul:version): ${version} cannot bind a policy to a login`);

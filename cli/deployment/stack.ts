@@ -7,8 +7,13 @@ import { formatCommand, packaged } from "../../lib/util/hints";
 import { PulumiError } from "../../lib/util/pulumi-cli";
 import { getNameOfStack } from "../../lib/util/stack-reference";
 import { parseUrn } from "../../lib/util/urn";
-import { loadCloudConfig, parseSettings, PlainSettings, readDeployedSettings, readSettings } from "../../settings";
-import { completeDeployedSettings } from "../../settings/required";
+import {
+  loadCloudConfig,
+  parseDeployedSettings,
+  PlainSettings,
+  readDeployedSettings,
+  readSettings,
+} from "../../settings";
 import type * as contract from "../../stacks/outputs";
 import { ClusterDirectory, readRunState } from "../local-cluster/cluster-directory";
 import { readLocalOutputs } from "../local-cluster/outputs";
@@ -284,8 +289,7 @@ function readComponent(
   if (outputs.settings === undefined) throw createReleaseMismatchError(stackRef);
 
   const region = config["alicloud:region"];
-  const args = completeDeployedSettings(outputs.settings as Readonly<Record<string, unknown>>);
-  const settings = parseSettings(args, undefined, region);
+  const settings = parseDeployedSettings(outputs.settings as Readonly<Record<string, unknown>>, undefined, region);
   return { settings, cloud: loadCloudConfig(cloud ?? config), outputs, component: name };
 }
 

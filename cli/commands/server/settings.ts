@@ -1,8 +1,7 @@
 // The changes to a stack's settings that moving and removing servers need.
 
-import { parseSettings } from "../../../settings";
+import { parseDeployedSettings } from "../../../settings";
 import { decodeSettings } from "../../../settings/load";
-import { completeDeployedSettings } from "../../../settings/required";
 import { createDeployment, Deployment } from "../../deployment/deployment";
 import type { Stack } from "../../deployment/stack";
 import { getFileName } from "../../operation/targets";
@@ -28,8 +27,7 @@ export function readRawSettings(deployment: Deployment): RawSettings {
  * @throws if the edited settings are invalid
  */
 export function createEditedDeployment(deployment: Deployment, raw: RawSettings, edits: readonly Edit[]): Deployment {
-  const input = completeDeployedSettings(applyEditsToSettings(raw, edits));
-  const settings = parseSettings(input, undefined, deployment.settings.region);
+  const settings = parseDeployedSettings(applyEditsToSettings(raw, edits), undefined, deployment.settings.region);
   return createDeployment({ ...deployment, settings }, deployment.options);
 }
 

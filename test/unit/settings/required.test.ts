@@ -34,6 +34,26 @@ describe("settings that an earlier release deployed without the required ones", 
     deepEqual([certificates.serverDays, certificates.renewDays], [365, 60]);
   });
 
+  it("are read although they have values that an update now rejects", () => {
+    const apps = [
+      { name: "orders", kv: { read: ["*", "config/{a,b}/"] }, policy: 'key "config/" { policy = "read" }' },
+    ];
+    const logins = {
+      apiServer: "https://kubernetes.default.svc",
+      namespaces: [{ namespace: "shop", preset: "spring", services: [] }],
+    };
+    const agents = { cache: { resources: { requests: { cpu: "200m" }, limits: { cpu: "150m" } } } };
+    const deployed = {
+      ...config,
+      "consul:agents": JSON.stringify(agents),
+      "consul:apps": JSON.stringify(apps),
+      "consul:logins": JSON.stringify(logins),
+    };
+
+    throws(() => readSettings(deployed), /9 invalid settings/);
+    deepEqual(readDeployedSettings(deployed).apps?.[0]?.kv.read, ["*", "config/{a,b}/"]);
+  });
+
   it("get today's defaults once they are complete", () => {
     const complete = addMissingSettings({ environment: "prod", servers, agents: {} });
 

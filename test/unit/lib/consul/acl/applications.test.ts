@@ -195,7 +195,7 @@ describe("settings for applications, backups and monitoring", () => {
     [
       "a wildcard for all keys",
       { apps: [{ ...app, kv: { read: ["*"] } }] },
-      /kv\.read\[0\]: "\*" - must be a KV prefix/,
+      /kv\.read\[0\]: "\*" - must be a literal prefix/,
     ],
     ["a wildcard inside a KV prefix", { apps: [{ ...app, kv: { read: ["config/*/data"] } }] }, /no wildcard/],
     ["a list inside a KV prefix", { apps: [{ ...app, kv: { write: ["config/{a,b}/"] } }] }, /no wildcard, list/],
