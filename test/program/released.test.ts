@@ -2,6 +2,7 @@ import { deepEqual, ok } from "assert/strict";
 import { readFileSync, symlinkSync } from "fs";
 import { join } from "path";
 import { programDir } from "../../cli/project/paths";
+import { secretOutputs } from "../../stacks/outputs";
 import { checkOutOrSkip } from "../support/engine/project";
 import { previousRelease } from "../support/released/commits";
 import { compareParsers, listSettings } from "../support/released/settings";
@@ -22,9 +23,11 @@ import { useTempDir } from "../support/runner/temp-dir";
 /** Errors for settings that the previous release accepted. Each has an upgrade step in the changelog. */
 const intendedErrors: readonly RegExp[] = [];
 
+const secretNames: readonly string[] = secretOutputs;
+
 function listKeyPaths(value: unknown, path: string): string[] {
   if (value === null || typeof value !== "object") return [path];
-  if (Array.isArray(value)) return [path, ...value.flatMap((item) => listKeyPaths(item, `${path}[]`))];
+  if (Array.isArray(value)) return [path, `${path}[]`, ...value.flatMap((item) => listKeyPaths(item, `${path}[]`))];
   return [path, ...Object.entries(value).flatMap(([key, child]) => listKeyPaths(child, `${path}.${key}`))];
 }
 
@@ -35,7 +38,7 @@ function listOutputs(directory: string): string[] {
     const { outputs } = JSON.parse(text) as { outputs: Record<string, { secret: boolean; value: unknown }> };
 
     // Only the local stack still exports its secrets.
-    const exported = Object.entries(outputs).filter(([, { secret }]) => !secret || stack === "local");
+    const exported = Object.entries(outputs).filter(([name]) => stack === "local" || !secretNames.includes(name));
 
     return exported.flatMap(([name, { secret, value }]) =>
       listKeyPaths(value, `${stack} ${secret ? "secret" : "plain"} ${name}`),
