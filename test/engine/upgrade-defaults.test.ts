@@ -85,9 +85,11 @@ for (const { title, readStackFile, change, isComponent, missing } of cases) {
       const own = isComponent ? { "alicloud:region": config["alicloud:region"] } : config;
       writeFileSync(project.stackFile, stringify({ ...file, config: own }));
 
-      if (!isComponent) project.useFakeServers();
-      else
+      if (isComponent) {
         project.writeProgram(`export = { ...new ConsulCluster("consul", ${JSON.stringify(args)}, {}, transports) };`);
+      } else {
+        project.useFakeServers();
+      }
     }
 
     async function inspect() {
@@ -197,8 +199,9 @@ for (const { title, readStackFile, change, isComponent, missing } of cases) {
       const env = { ...project.envVars };
       Object.assign(project.envVars, forge.getEnv("gitlab", "pull request"));
       const { status, text } = await runCli(`preview ${stack} --live --comment`);
-      for (const name of Object.keys(project.envVars))
+      for (const name of Object.keys(project.envVars)) {
         if (!(name in env)) Reflect.deleteProperty(project.envVars, name);
+      }
 
       equal(status, 0, text);
       if (missing.length > 0 && !isComponent) match(forge.comments.join(), /exportSecrets` is turned off/);
