@@ -383,7 +383,7 @@ describe("a release", () => {
     it(`on ${forge} has checksums that the manual's command verifies`, function () {
       if (process.platform !== "linux") this.skip();
 
-      const verify = /^sha256sum .*/m.exec(readProjectFile("docs/reference/versions.md"))?.[0] ?? "false";
+      const verify = /^sha256sum .*/m.exec(readProjectFile("docs/reference/limits.md"))?.[0] ?? "false";
       const assets = join(directory, "assets");
       const script = [fakes, ...commands.filter((command) => !command.startsWith(".ci/release-notes"))].join("\n");
 

@@ -11,8 +11,8 @@ function findVersion(file: string, before: string): string {
   return /^\d[\d.]*/.exec(rest)?.[0] ?? `none after ${before} in ${file}`;
 }
 
-describe("docs/reference/versions.md", () => {
-  const rows = parseTableRows(readProjectFile("docs/reference/versions.md"));
+describe("docs/reference/limits.md", () => {
+  const rows = parseTableRows(readProjectFile("docs/reference/limits.md"));
   const kubernetes = findVersion("hack/tools/find.ts", 'kubernetesVersion = "');
   const kubectl = ["cli/commands/init/pipelines/gitlab.ts", ".gitlab-ci.yml"].map((file) =>
     findVersion(file, "KUBECTL_VERSION: v"),
