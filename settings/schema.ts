@@ -165,7 +165,7 @@ export function jsonSchema(): JsonSchema {
 export type OutputSettingKey =
   | ("vpcId" | "vswitchId" | "imageId" | "image" | "ackClusterId" | "nodeSecurityGroupId" | "kubeconfig")
   | ("gossipKey" | "otherGossipKey" | "caCertificate" | "agentToken" | "managementToken" | "password" | "caKey")
-  | ("webhookUrl" | "signingSecret" | "heartbeatUrl" | "proxyUrl");
+  | ("webhookUrl" | "signingSecret" | "heartbeatUrl" | "proxyUrl" | "apiServer");
 
 /**
  * Makes `T` deeply read-only.

@@ -1016,7 +1016,7 @@ export interface ConsulClusterArgs {
     /**
      * URL at which the Consul servers reach the Kubernetes API server. Required unless the servers run on Kubernetes.
      */
-    apiServer?: string;
+    apiServer?: pulumi.Input<string>;
     /**
      * Service accounts that can log in, and their permissions. When you remove the last entry, keep an empty list.
      */

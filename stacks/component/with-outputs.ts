@@ -28,6 +28,7 @@ const placeholderTemplates: Readonly<Record<OutputSettingKey | "secretKeys" | "c
   signingSecret: "signing-secret-#",
   heartbeatUrl: `https://${unresolvedHost}/#`,
   proxyUrl: `http://user-#@${unresolvedHost}`,
+  apiServer: `https://api-#.${unresolvedHost}`,
   // These two are maps, and any of their values can be an output.
   secretKeys: "value of an output #",
   contentsSecrets: "value of an output #",

@@ -88,6 +88,21 @@ describe("the ConsulCluster component", function () {
     );
   });
 
+  it("accepts the address of a new cluster's API server for logins, and validates it once it resolves", async () => {
+    const runWithApiServer = (url: string) =>
+      runWithFakes((transports) => {
+        const logins = { apiServer: pulumi.output(Promise.resolve(url)), namespaces: [{ namespace: "web" }] };
+        new ConsulCluster("consul", { ...readClusterArgs("prod"), logins }, {}, transports);
+      });
+
+    const { resources } = await runWithApiServer("https://10.9.8.7:6443");
+    const files = resources.find(({ name }) => name === "consul-access-secrets")?.inputs.data as Record<string, string>;
+    const [, method = ""] = Object.entries(files).find(([file]) => file.startsWith("method.")) ?? [];
+
+    match(Buffer.from(method, "base64").toString(), /"Host": ?"https:\/\/10\.9\.8\.7:6443"/);
+    await rejects(runWithApiServer("10.9.8.7"), /logins\.apiServer: "10\.9\.8\.7" - must be the URL/);
+  });
+
   it("accepts outputs as the values of secretKeys", async () => {
     const secretKeys = { "config/orders/password": pulumi.output(Promise.resolve("hush")) };
     const args = { ...readClusterArgs("prod"), contents: "examples/contents", secretKeys };

@@ -45,10 +45,11 @@ export function createLogins(
   if (loginNamespaces.size === 0) return [];
 
   const reviewer: pulumi.Output<SecretData | undefined> = unknownUnlessCreated(tokenSecret, tokenSecret.data);
-  const objects = pulumi.all([stackName, reviewer]).apply(([stackName, data]) =>
+  // The URL at which the Consul servers reach the API server.
+  const apiServer = logins.apiServer ?? "https://kubernetes.default.svc";
+  const objects = pulumi.all([stackName, reviewer, apiServer]).apply(([stackName, data, apiServer]) =>
     buildLoginObjects(stackName, logins.namespaces, {
-      // The URL at which the Consul servers reach the API server.
-      apiServer: logins.apiServer ?? "https://kubernetes.default.svc",
+      apiServer,
       caCertificate: decodeSecretValue(data, "ca.crt"),
       token: decodeSecretValue(data, "token"),
     }),
