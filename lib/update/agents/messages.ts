@@ -4,7 +4,7 @@ import { DaemonSetRef } from "./daemon-set";
 import { Agent, Plan } from "./plan";
 
 const maxListed = 10;
-const permissionsPage = formatDocsPath("reference/rollouts.md#permissions");
+const permissionsPage = formatDocsPath("operations/change-and-upgrade.md#permissions");
 
 /** What messages call one pod of the DaemonSet. */
 export function getNoun({ name }: DaemonSetRef): "agent" | "cache" {
@@ -38,7 +38,7 @@ export function formatPlacementWarning(reason: string, window: number): string {
 export function formatValidationWarning(reason: string): string {
   return (
     `cannot validate the agents' new image and configuration in advance: ${reason}. Continuing with the rollout. ` +
-    `See ${formatDocsPath("reference/rollouts.md#agent-rollouts")}`
+    `See ${formatDocsPath("operations/change-and-upgrade.md#agent-rollouts")}`
   );
 }
 

@@ -36,7 +36,7 @@ const defaultTimeoutMs = 600_000;
 const intervalMs = 1000;
 const maxAgentsToQuery = 3;
 const maxListed = 10;
-const helpPage = formatDocsPath("reference/rollouts.md#agent-reloads");
+const helpPage = formatDocsPath("operations/change-and-upgrade.md#agent-reloads");
 
 /**
  * Waits until every ready agent reports the Secret's revision. If that cannot be seen, it waits as long as a reload
