@@ -29,6 +29,6 @@ config:
     rrsa:
       providerArn: acs:ram::1234567890123456:oidc-provider/ack-rrsa-c3333333333333333333333333333333
       issuerUrl: https://oidc-ack-ap-southeast-1.oss-ap-southeast-1.aliyuncs.com/c3333333333333333333333333333333
-  # Maintenance window for scheduled renewals (docs/operations/pipelines.md).
+  # Maintenance window for scheduled renewals (docs/operations/maintenance.md).
   consul:maintenance:
     timeZone: Asia/Shanghai

@@ -48,6 +48,6 @@ config:
     namespace: monitoring
     labels:
       release: kube-prometheus-stack
-  # Maintenance window for scheduled renewals (docs/operations/pipelines.md).
+  # Maintenance window for scheduled renewals (docs/operations/maintenance.md).
   consul:maintenance:
     timeZone: Asia/Shanghai

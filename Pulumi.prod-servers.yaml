@@ -44,6 +44,6 @@ config:
   consul:backups:
     bucket: example-consul-prod-sh
     prefix: prod-servers/
-  # Maintenance window for scheduled renewals (docs/operations/pipelines.md).
+  # Maintenance window for scheduled renewals (docs/operations/maintenance.md).
   consul:maintenance:
     timeZone: Asia/Shanghai

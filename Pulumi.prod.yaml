@@ -109,7 +109,7 @@ config:
     namespace: monitoring
     labels:
       release: kube-prometheus-stack
-  # Maintenance window for scheduled renewals (docs/operations/pipelines.md).
+  # Maintenance window for scheduled renewals (docs/operations/maintenance.md).
   consul:maintenance:
     timeZone: Asia/Shanghai
   # Recommended, for alerts that do not depend on the Kubernetes cluster:

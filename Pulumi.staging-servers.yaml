@@ -47,6 +47,6 @@ config:
     bucket: example-consul-staging-pair
     prefix: staging-servers/
     bucketDays: 7
-  # Maintenance window for scheduled renewals (docs/operations/pipelines.md).
+  # Maintenance window for scheduled renewals (docs/operations/maintenance.md).
   consul:maintenance:
     timeZone: Asia/Shanghai

@@ -146,7 +146,7 @@ export const schema = z.strictObject({
   maintenance: maintenance
     .optional()
     .describe(
-      "Maintenance window in which the scheduled pipeline may run `pulumi up`. If omitted, it never does. See docs/operations/pipelines.md.",
+      "Maintenance window in which the scheduled pipeline may run `pulumi up`. If omitted, it never does. See docs/operations/maintenance.md.",
     ),
 });
 

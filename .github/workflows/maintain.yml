@@ -1,5 +1,5 @@
 # Runs hourly, but acts only during the consul:maintenance window: performs any renewals that are due, and otherwise
-# checks for drift. See docs/operations/pipelines.md.
+# checks for drift. See docs/operations/maintenance.md.
 #
 # Requires a `maintain-<stack>` environment per stack, with the variables and secrets listed in preview.yml and a role
 # with write access. Make main its only deployment branch and require no reviewers, because it runs unattended at night.

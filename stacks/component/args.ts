@@ -1233,7 +1233,7 @@ export interface ConsulClusterArgs {
    */
   contentsAllowDeletions?: number;
   /**
-   * Maintenance window in which the scheduled pipeline may run `pulumi up`. If omitted, it never does. See docs/operations/pipelines.md.
+   * Maintenance window in which the scheduled pipeline may run `pulumi up`. If omitted, it never does. See docs/operations/maintenance.md.
    */
   maintenance?: {
     /**

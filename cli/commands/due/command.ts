@@ -13,7 +13,7 @@ Read-only, except with --apply, which is for a scheduled pipeline. Inside the wi
 if something is due, and otherwise checks for drift. The command stops if the last update failed or differs from its \
 commit. If the failed update was a renewal that --apply itself started, the command retries that renewal. A merged \
 Consul patch release is installed only if no pipeline deploys the stack on merge. See \
-${formatDocsPath("operations/pipelines.md")}.`;
+${formatDocsPath("operations/maintenance.md")}.`;
 
 const examples = formatExamples(
   ["consul-alicloud due --stack prod", "consul-alicloud due --stack prod --at 2027-06-01T02:30:00Z"],
