@@ -208,8 +208,9 @@ export async function readDeployedCluster(
   const outputs = getStackOutputs(state);
   if (state.length > 1 && outputs.outputsVersion === undefined) {
     const hasOurResources = state.some(({ type }) => type.startsWith("consul:index:"));
-    if (hasOurResources)
+    if (hasOurResources) {
       throw new UnfinishedDeploymentError(stackRef, readDeployedSettings(config), loadCloudConfig(config));
+    }
 
     throw new Error(
       `${stackRef} does not contain a Consul cluster: it has no ConsulCluster resource and no "outputsVersion" output`,
