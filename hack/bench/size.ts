@@ -20,11 +20,14 @@ import { parseShellTimes, readCpuSeconds } from "./process-usage";
 
 const stack = "init-prod";
 const managementToken = formatTokenUuid("f".repeat(32));
+/** Bounds the run if `--compare` names a commit whose preview is not linear. */
+const maxPreviewSeconds = 100;
 const node = "node --require ./lib/typescript-loader.js";
 
 const method = `The stack is that of \`init\`, with ten Spring applications in each namespace. For \`preview\`, they have no \
 preset, because the ACL objects of 1,000 would pass [the limit](../../docs/operations/sizing.md#stack-size). \`up\` runs the real \
-engine with fake providers and a file backend. Single runs; CPU time includes child processes, and the audit's includes Consul.`;
+engine with fake providers and a file backend. Single runs; CPU time includes child processes, and the audit's includes Consul. \
+A dash is a preview that was stopped after ${maxPreviewSeconds} CPU seconds, or an audit that gave up.`;
 
 /** The values at a small size and at ten times that size. */
 interface Row {
@@ -55,7 +58,8 @@ export async function benchmarkSize(consul: string, progress: Progress, commit: 
 
   const formatValues = (row: Row | undefined): string[] => {
     const [small = NaN, large = NaN] = row?.values ?? [];
-    return [`${small.toFixed(1)} / ${large.toFixed(1)}`, (large / small).toFixed(1)];
+    const format = (value: number): string => (Number.isNaN(value) ? "-" : value.toFixed(1));
+    return [`${format(small)} / ${format(large)}`, format(large / small)];
   };
   const header = ["measure", "sizes", "this commit", "growth", ...(commit === undefined ? [] : [commit, "growth"])];
   const rows = current.map((row, i) => [
@@ -144,7 +148,11 @@ async function measurePreview(project: Project, apps: number): Promise<Figures> 
   setApps(project, apps);
 
   const command = `${node} --eval "require('./cli/main').main()" -- cli preview ${stack}`;
-  return { "offline `preview`, CPU s": (await measureCommand(project, command)).seconds };
+  // 152 is the status after SIGXCPU.
+  const limited = `{ (ulimit -c 0; ulimit -S -t ${maxPreviewSeconds + 1}; exec ${command}) || [ $? = 152 ]; }`;
+
+  const { seconds } = await measureCommand(project, limited);
+  return { "offline `preview`, CPU s": seconds > maxPreviewSeconds ? NaN : seconds };
 }
 
 async function measureYamlCheck(project: Project, kilobytes: number): Promise<Figures> {
@@ -189,7 +197,6 @@ async function measureTokenAudit(project: Project, apps: number, consul: string)
     const env = `CONSUL_HTTP_ADDR=${api.address} CONSUL_HTTP_TOKEN_FILE="$PWD/token"`;
     const { seconds } = await measureCommand(project, `${env} sh audit.sh >findings`);
 
-    // On a slow host, it may give up. That is no figure.
     const findings = readFileSync(join(project.workDir, "findings"), "utf8");
     const gaveUp = findings.includes("took more than");
     if (!gaveUp) equal(findings, "");
