@@ -55,7 +55,7 @@ config:
     controller:
       enabled: true
       image: registry-vpc.cn-hangzhou.aliyuncs.com/example/node:24.21.0-alpine # remove along with imageRegistry
-    # Recommended from Kubernetes 1.36, to connect pods by a label (docs/reference/injection.md):
+    # Recommended from Kubernetes 1.36, to connect pods by a label (docs/operations/applications.md#the-label):
     # injection: { enabled: true }
     updatePace:
       minReadySeconds: 10
@@ -63,7 +63,7 @@ config:
   consul:dns:
     coredns: patch
     clusterIp: 172.21.10.53
-  # Applications on Spring Cloud Consul before 3.1.3 need http-check (docs/reference/discovery.md).
+  # Applications on Spring Cloud Consul before 3.1.3 need http-check (docs/reference/spring.md).
   consul:springDiscovery: heartbeat
   # The application namespaces must already exist.
   consul:apps:

@@ -18,12 +18,12 @@ config:
     controller:
       enabled: true
       image: registry-vpc.cn-hangzhou.aliyuncs.com/example/node:24.21.0-alpine # remove along with imageRegistry
-    # Connects pods by a label. Remove it before Kubernetes 1.36 (docs/reference/injection.md).
+    # Connects pods by a label. Remove it before Kubernetes 1.36 (docs/operations/applications.md#the-label).
     injection: { enabled: true }
   consul:dns:
     coredns: patch
     clusterIp: 172.23.10.53
-  # Applications on Spring Cloud Consul before 3.1.3 need http-check (docs/reference/discovery.md).
+  # Applications on Spring Cloud Consul before 3.1.3 need http-check (docs/reference/spring.md).
   consul:springDiscovery: heartbeat
   consul:apps:
     - name: orders

@@ -15,7 +15,9 @@ export const injection = z
       ),
   })
   .prefault({})
-  .describe("Connects each pod that has the label `consul-alicloud/app`. See docs/reference/injection.md.");
+  .describe(
+    "Connects each pod that has the label `consul-alicloud/app`. See docs/operations/applications.md#the-label.",
+  );
 
 interface InjectionSettings {
   readonly agents?: (ControllerSettings["agents"] & { readonly injection?: { readonly enabled: boolean } }) | undefined;

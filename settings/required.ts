@@ -43,7 +43,7 @@ const requiredSettings: readonly RequiredSetting[] = [
       deployed: "`consul:springDiscovery: none`",
       recommended: "heartbeat, or http-check for Spring Cloud Consul before 3.1.3",
     },
-    formatPage: () => formatDocsPath("reference/discovery.md"),
+    formatPage: () => formatDocsPath("reference/spring.md"),
   },
   {
     path: ["backups"],

@@ -104,7 +104,7 @@ export const schema = z.strictObject({
       "Applications and their ACL permissions. When you remove the last one, keep an empty list so that its token is revoked. See docs/operations/applications.md.",
     ),
   springDiscovery: springDiscovery.describe(
-    "Required if the stack has an application or a login. Adds variables to the applications' environment that override Spring Cloud Consul's registration and lookup settings. `heartbeat` needs Spring Cloud Consul 3.1.3 or later, and `http-check` needs 2.2 or later. `none` adds no variables. See docs/reference/discovery.md.",
+    "Required if the stack has an application or a login. Adds variables to the applications' environment that override Spring Cloud Consul's registration and lookup settings. `heartbeat` needs Spring Cloud Consul 3.1.3 or later, and `http-check` needs 2.2 or later. `none` adds no variables. See docs/reference/spring.md.",
   ),
   logins: logins
     .optional()

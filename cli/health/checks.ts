@@ -133,7 +133,7 @@ export const problemChecks: readonly ProblemCheck[] = [
   },
   // The admission policies (add-ons/injection.ts)
   {
-    runbook: formatDocsPath("reference/injection.md"),
+    runbook: formatDocsPath("operations/applications.md#the-label"),
     find: ({ observed }) => observed.injection.problems,
   },
   // Services that were registered with a revoked token (cluster/rotations.ts)

@@ -63,7 +63,7 @@ async function checkRemovedApps(cluster: ClusterAccess, state: ClusterState, app
   throw new Error(
     `${change}, but these pods have its label, so their replacements would not be connected to Consul: ` +
       `${formatPods(pods)}. First redeploy them without the label ${appLabel}, or delete their workloads ` +
-      `(${formatDocsPath("reference/injection.md#disable-injection")}). ${overrideHint}`,
+      `(${formatDocsPath("operations/applications.md#disable-injection")}). ${overrideHint}`,
   );
 }
 

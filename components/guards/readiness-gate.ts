@@ -76,7 +76,7 @@ export async function checkAddedGates(
 async function checkRegistered(cluster: ClusterAccess, pods: readonly Pod[], change: string): Promise<void> {
   const fix =
     `If they register nothing, first redeploy them with the label ${workerLabel} ` +
-    `(${formatDocsPath("reference/injection.md#pods-that-register-nothing")}). ${overrideHint}`;
+    `(${formatDocsPath("operations/applications.md#pods-that-register-nothing")}). ${overrideHint}`;
 
   const unknown = `${change}, and cannot check whether ${formatPods(pods)} register`;
   const unregistered = await queryPods(cluster, unknown, fix, async (api) => {

@@ -31,7 +31,8 @@ const hopDescriptions: Readonly<Record<Hop, string>> = {
   controller:
     "If the stack has a [controller](controller.md), its replicas watch every namespace and can use every ready agent",
   injection: "With `agents.injection`, a dry run connects a pod of each application, and an unknown name is denied",
-  applications: "Warns of each [missing service](discovery.md#find-wrong-registrations), if the stack has applications",
+  applications:
+    "Warns of each [missing service](../operations/applications.md#find-wrong-registrations), if the stack has applications",
   alerts:
     "If [alerts](../operations/alerts.md) are set and you can read the servers' stack, one server sends a test message and a heartbeat. Not retried",
 };

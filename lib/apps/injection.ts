@@ -1,4 +1,4 @@
-// The labels with which a pod asks to be connected to Consul. See docs/reference/injection.md.
+// The labels with which a pod asks to be connected to Consul. See docs/operations/applications.md#the-label.
 import type { KubernetesApi } from "../kubernetes/api";
 import { findObject } from "../kubernetes/read";
 import { formatDocsPath } from "../util/hints";

@@ -1,5 +1,5 @@
 // Spring properties, as environment variables, with which an unchanged service is discovered correctly. The reason for
-// each is in docs/reference/discovery.md. Spring itself expands `${...}`, so a ConfigMap can carry them too.
+// each is in docs/reference/spring.md. Spring itself expands `${...}`, so a ConfigMap can carry them too.
 
 export const springDiscoveryModes = ["heartbeat", "http-check", "none"] as const;
 

@@ -854,7 +854,7 @@ export interface ConsulClusterArgs {
       }[];
     };
     /**
-     * Connects each pod that has the label `consul-alicloud/app`. See docs/reference/injection.md.
+     * Connects each pod that has the label `consul-alicloud/app`. See docs/operations/applications.md#the-label.
      */
     injection?: {
       /**
@@ -1006,7 +1006,7 @@ export interface ConsulClusterArgs {
     revokeOldToken?: boolean;
   }[];
   /**
-   * Required if the stack has an application or a login. Adds variables to the applications' environment that override Spring Cloud Consul's registration and lookup settings. `heartbeat` needs Spring Cloud Consul 3.1.3 or later, and `http-check` needs 2.2 or later. `none` adds no variables. See docs/reference/discovery.md.
+   * Required if the stack has an application or a login. Adds variables to the applications' environment that override Spring Cloud Consul's registration and lookup settings. `heartbeat` needs Spring Cloud Consul 3.1.3 or later, and `http-check` needs 2.2 or later. `none` adds no variables. See docs/reference/spring.md.
    */
   springDiscovery?: "heartbeat" | "http-check" | "none";
   /**

@@ -46,7 +46,7 @@ config:
     controller:
       enabled: true
   # Applications on Spring Cloud Consul before 3.1.3 need http-check, here or in their consul:apps entry.
-  # See docs/reference/discovery.md.
+  # See docs/reference/spring.md.
   consul:springDiscovery: heartbeat
   # Snapshots on the servers' disks, and in a bucket that the stack creates.
   consul:backups:

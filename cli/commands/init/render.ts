@@ -114,7 +114,7 @@ export function renderAgents({ network, context }: Pick<Plan, "network" | "conte
     "    enabled: true",
     ...indent(renderInjection(network)),
     "# Applications on Spring Cloud Consul before 3.1.3 need http-check, here or in their consul:apps entry.",
-    `# See ${formatPortableDocsPath("reference/discovery.md")}.`,
+    `# See ${formatPortableDocsPath("reference/spring.md")}.`,
     "consul:springDiscovery: heartbeat",
   ];
 }
@@ -124,7 +124,7 @@ function renderInjection({ kubernetesVersion }: Network): string[] {
   if (minor === undefined || minor < minInjectionMinorVersion) return [];
 
   return [
-    `# Connects a pod that has the label ${appLabel} (${formatPortableDocsPath("reference/injection.md")}).`,
+    `# Connects a pod that has the label ${appLabel} (${formatPortableDocsPath("operations/applications.md#the-label")}).`,
     "injection:",
     "  enabled: true",
   ];

@@ -62,7 +62,7 @@ function explain(pod: V1Pod, { apps, injected }: Registrations): AppFault {
   if (app.namespace !== namespace) return explainOtherNamespace(app, namespace, apps);
   return {
     message: "consul:agents.injection is off",
-    fix: `Enable it (${formatDocsPath("reference/injection.md")}). ${recreate} afterwards`,
+    fix: `Enable it (${formatDocsPath("operations/applications.md#the-label")}). ${recreate} afterwards`,
   };
 }
 
@@ -92,7 +92,7 @@ function explainOtherNamespace(original: App, namespace: string, apps: readonly 
     message: `consul:apps has no such application in its namespace, and the name is taken ${place}`,
     fix:
       `Remove the label, or use an application of its own, which gets no calls for ${original.name}: ` +
-      `${steps.join(", then ")} (${formatDocsPath("reference/injection.md#preview-namespaces")})`,
+      `${steps.join(", then ")} (${formatDocsPath("operations/applications.md#preview-namespaces")})`,
   };
 }
 
