@@ -110,7 +110,7 @@ export function hasOutdatedAgentStack([servers, ...agents]: DeployTargets, outpu
   return agents.some(({ deployment }) => JSON.stringify(deployment.outputs[output]) !== current);
 }
 
-export async function listDeployedGenerations({ deployer }: DeployTarget, getName: GenerationName): Promise<number[]> {
+async function listDeployedGenerations({ deployer }: DeployTarget, getName: GenerationName): Promise<number[]> {
   return (await deployer.listResourceNames()).flatMap((name) => parseGeneration(name, getName) ?? []);
 }
 
