@@ -132,7 +132,7 @@ export function findUnnoticedHangs(
     exposed,
     (name) =>
       `nothing would notice if ${name} hung, because Spring keeps sending heartbeats. Give its container ${probe} or ` +
-      `the hooks (${formatDocsPath("reference/spring.md")})`,
+      `the hooks (${formatDocsPath("reference/controller.md#hooks")})`,
   );
 }
 
