@@ -1,6 +1,7 @@
 // Finds the new entries of consul:apps that a reviewer need not read one by one.
 
 import { listAppServices } from "../lib/consul/acl/applications";
+import { getSpringPermissions } from "../lib/consul/acl/presets";
 import { groupBy } from "../lib/util/collections";
 import type { PlainSettings } from "../settings";
 import { findOverlaps, listEntries } from "../settings/name-overlaps";
@@ -20,7 +21,22 @@ export function listOrdinaryApps(deployed: PlainSettings, proposed: PlainSetting
     ...listSharingEntries(proposed),
     ...listSharingEntries({ ...deployed, apps: [...(deployed.apps ?? []), ...added] }),
   ]);
-  return added.filter(({ name }) => !shared.has(`consul:apps[${name}]`));
+  const entries = [...listEntries(deployed), ...listEntries(proposed)];
+  return added.filter((app) => !shared.has(formatKey(app)) && !reachesKeysOfOthers(app, entries));
+}
+
+const formatKey = ({ name }: App): string => `consul:apps[${name}]`;
+
+/** A prefix with the application's name can still lie in another team's folder, or contain it. */
+function reachesKeysOfOthers(app: App, entries: ReturnType<typeof listEntries>): boolean {
+  const implied = app.preset === undefined ? [] : getSpringPermissions(listAppServices(app)).prefixes;
+  const own = [...app.kv.read, ...app.kv.write, ...implied].filter((prefix) => !isSharedKey(prefix));
+  // A tool that publishes all of config/ does not own it.
+  const overlaps = (other: string): boolean =>
+    other !== "config/" && own.some((prefix) => prefix.startsWith(other) || other.startsWith(prefix));
+
+  const ownKey = formatKey(app);
+  return entries.some(({ key, kv }) => key !== ownKey && (kv.read.some(overlaps) || kv.write.some(overlaps)));
 }
 
 function hasOnlyOwnNames(app: App): boolean {

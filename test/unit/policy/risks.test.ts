@@ -270,7 +270,11 @@ describe("the risks of a change of settings", () => {
 
   describe("that adds applications", () => {
     const spring = (name: string, fields = {}) => ({ name, namespace: "shop", preset: "spring", ...fields });
-    const deployed = [spring("pay", { services: ["pay-*"] }), spring("ledger", { kv: { read: ["secrets/db/"] } })];
+    const deployed = [
+      spring("pay", { services: ["pay-*"], kv: { write: ["pay/"] } }),
+      spring("ledger", { kv: { read: ["secrets/db/", "config/bank-keys/"] } }),
+      { name: "publisher", kv: { write: ["config/"] } },
+    ];
     const describeAdded = (...apps: object[]) =>
       describeRisks("prod", { apps: deployed }, { apps: [...deployed, ...apps] });
 
@@ -302,6 +306,8 @@ describe("the risks of a change of settings", () => {
       "a prefix without a separator": spring("a", { kv: { read: ["config/a"] } }),
       "write access to the shared configuration": spring("application", { kv: { write: ["config/application/"] } }),
       "the name of another entry's keys": spring("db", { kv: { read: ["secrets/db/"] } }),
+      "its name in another team's folder": spring("cards", { kv: { write: ["pay/cards/"] } }),
+      "a prefix over another entry's keys": spring("bank", { services: ["bank-*"] }),
     };
     for (const [description, entry] of Object.entries(suspects)) {
       it(`list one with ${description} in full`, () => {
