@@ -67,6 +67,23 @@ describe("the contents sync on three servers", function () {
     deepEqual(await test.consul.keys(), {});
   });
 
+  // As docs/operations/replace-cluster.md says.
+  it("deletes the keys that a removed stack has shared only after the ledger is reset", async () => {
+    edit({ "orders/kv/config/a": "1", "orders/kv/config/b": "2" });
+    await up("first", agents);
+    await up("second", agents);
+
+    edit({ "orders/kv/config/a": null });
+    await up("second", agents);
+    deepEqual(await test.consul.keys(), { "config/a": "1", "config/b": "2" });
+
+    await test.cluster.api("server-1").delete("kv/consul-contents/?recurse");
+    await up("second", agents);
+    edit({ "orders/kv/config/b": null });
+    await up("second", agents);
+    deepEqual(await test.consul.keys(), { "config/a": "1" });
+  });
+
   it("deletes a key whose move to another stack was interrupted and then abandoned", async () => {
     edit({ "main/kv/config/limit": "5", "Pulumi.agents.yaml": { config: agents } });
     await up("servers", servers);
