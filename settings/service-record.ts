@@ -1,4 +1,4 @@
-// The entries of the deployment record that say who may register which service.
+// The entries of the deployment record that say who may register which service, and who may log in.
 import { listAppServices } from "../lib/consul/acl/applications";
 import { matchesService } from "../lib/controller/runtime/config";
 import type { Settings } from "./schema";
@@ -7,6 +7,11 @@ interface Holder {
   /** Such as `consul:apps[orders]`. Stored in the Pulumi state. */
   readonly key: string;
   readonly services: readonly string[];
+}
+
+interface LoginPolicy {
+  readonly namespace: string;
+  readonly account: string;
 }
 
 const formatPrefix = ({ key }: Holder): string => `service ${key} `;
@@ -29,6 +34,23 @@ export function describeLostServices(deployed: readonly string[], settings: Sett
       `this update takes ${lost.join(", ")} out of the services of ${holder.key}. Unless its policy allows them, ` +
         "their heartbeats and registrations are denied: they leave discovery, and new pods may crash",
     ];
+  });
+}
+
+/** One for each policy of consul:logins. The account `*` stands for an entry without `serviceAccounts`. */
+export function listLoginEntries({ logins }: Settings): string[] {
+  return (logins?.namespaces ?? []).flatMap(({ namespace, serviceAccounts }) =>
+    (serviceAccounts.length > 0 ? serviceAccounts : ["*"]).map((account) => `login ${namespace} ${account}`),
+  );
+}
+
+/** The policies of consul:logins that the last update had, and these settings lack. */
+export function listLostLogins(deployed: readonly string[], settings: Settings): LoginPolicy[] {
+  const kept = new Set(listLoginEntries(settings));
+
+  return deployed.flatMap((entry) => {
+    const [kind, namespace = "", account = ""] = entry.split(" ");
+    return kind === "login" && !kept.has(entry) ? [{ namespace, account }] : [];
   });
 }
 

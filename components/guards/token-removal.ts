@@ -8,6 +8,7 @@ import { listAppSecrets, listLoginNamespaces, logsIn, usesSecret } from "../../l
 import { getAccessName, getAppSecretName } from "../../lib/update/resource-names";
 import { formatDocsPath } from "../../lib/util/hints";
 import type { Settings } from "../../settings";
+import { listLostLogins } from "../../settings/service-record";
 import type { ClusterAccess } from "../kubernetes/cluster/cluster";
 import { getRun } from "../pulumi/run";
 import { formatPods, listAffectedPods, skipBrokenPods } from "./affected-pods";
@@ -22,12 +23,13 @@ export function createTokenRemovalPreflight(settings: Settings, cluster: Cluster
   const { apps, logins, monitoring, backups, gate } = settings;
   const isAllowed = gate.allowDeletion?.includes(allowedBy) ?? false;
 
-  async function check(state: ClusterState, changed: readonly string[]): Promise<void> {
+  async function check(state: ClusterState, changed: readonly string[], record: readonly string[]): Promise<void> {
     checkRevocation(state);
     if (cluster === undefined || isAllowed) return;
 
     await checkRemovedApps(cluster, state);
     await checkRemovedLogins(cluster, state, changed.includes("logins"));
+    await checkReplacedLogins(cluster, record);
   }
 
   const triggers = {
@@ -103,6 +105,25 @@ async function checkRemovedLogins(cluster: ClusterAccess, state: ClusterState, h
     namespaces,
     isAffected: (pod) => logsIn(pod) && !isListed(pod),
     fix: "Keep their service accounts in consul:logins until then",
+  });
+}
+
+/** A login's token is revoked with any of its policies, even if another entry lets the account log in again. */
+async function checkReplacedLogins(cluster: ClusterAccess, record: readonly string[]): Promise<void> {
+  const lost = listLostLogins(record, cluster.settings);
+  const namespaces = [...new Set(lost.map(({ namespace }) => namespace))];
+  if (namespaces.length === 0) return;
+
+  const hadLostPolicy = ({ metadata, spec }: Pod): boolean =>
+    lost.some(
+      ({ namespace, account }) => namespace === metadata.namespace && ["*", spec.serviceAccountName].includes(account),
+    );
+
+  await rejectIfUsed(cluster, {
+    change: `this update would revoke logins in ${formatNames(namespaces)}`,
+    namespaces,
+    isAffected: (pod) => logsIn(pod) && hadLostPolicy(pod),
+    fix: "The entry that remains covers only new logins, so pods that keep running must be restarted after the update",
   });
 }
 

@@ -10,7 +10,7 @@ import { formatDocsPath } from "../../lib/util/hints";
 import { stableJson } from "../../lib/util/stable-json";
 import { Settings } from "../../settings";
 import { listConflicts, listRecordEntries, mergeRecordWithState } from "../../settings/deployment-record";
-import { describeLostServices, listServiceEntries } from "../../settings/service-record";
+import { describeLostServices, listLoginEntries, listServiceEntries } from "../../settings/service-record";
 import { readClusterState } from "./cluster-state";
 import { createHook, createLog, isUpdating, reportRejection, stopWithRun } from "../lifecycle";
 import { createRunError } from "../pulumi/failure";
@@ -30,8 +30,9 @@ export interface Preflight {
    * Runs in every update. Must change nothing, and must not wait for a resource of the cluster.
    * @param changed the names of the triggers that differ from the last update. A slow check should run only if one of
    * its triggers is listed.
+   * @param record the deployment record of the last update
    */
-  readonly check: (state: ClusterState, changed: readonly string[]) => unknown;
+  readonly check: (state: ClusterState, changed: readonly string[], record: readonly string[]) => unknown;
   /**
    * If true, the preflight also runs in a preview in which one of its triggers has changed. With "always", it runs in
    * every preview. Otherwise a preview leaves the check to the resource's own hook, which also sees the result of
@@ -153,7 +154,7 @@ async function runPreflights(preflights: readonly Preflight[], state: ClusterSta
       if (!last.record.includes(await formatTrigger(name, value))) changed.push(name);
     }
     const isPreviewed = runsInPreview === "always" || (runsInPreview && changed.length > 0);
-    if (isUpdating() || isPreviewed) await check(state, changed);
+    if (isUpdating() || isPreviewed) await check(state, changed, last.record);
   }
 }
 
@@ -162,6 +163,7 @@ async function buildRecord({ settings, vpc, preflights }: Guarded): Promise<stri
   return [
     ...listRecordEntries(settings, await resolveIfKnown(vpc)),
     ...listServiceEntries(settings),
+    ...listLoginEntries(settings),
     ...(await Promise.all(triggers.map(([name, value]) => formatTrigger(name, value)))),
   ];
 }

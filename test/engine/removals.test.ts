@@ -175,7 +175,10 @@ describe("removals and renames in an agent stack", function () {
       apiVersion: "v1",
       kind: "Pod",
       metadata: { namespace, name },
-      spec: { containers: [{ name: "app", image: "example:1", env: [{ name: "VALUE", valueFrom: env }] }] },
+      spec: {
+        serviceAccountName: "default",
+        containers: [{ name: "app", image: "example:1", env: [{ name: "VALUE", valueFrom: env }] }],
+      },
     });
     const pods = [
       describePod("shop", "orders-1", { secretKeyRef: { name: "orders-consul-token", key: "token" } }),
@@ -199,6 +202,19 @@ describe("removals and renames in an agent stack", function () {
       for (const namespaces of [[], [{ namespace: "web", serviceAccounts: ["other"] }]]) {
         configure({ logins: { ...logins, namespaces } });
         await expectRejection(pair.project, /revoke logins in web, which these pods still use: web\/edge-1\./);
+      }
+    });
+
+    it("rejects replacing their entry of logins with another that covers them, which revokes their tokens too", async () => {
+      const toSettings = (...namespaces: object[]) => ({ logins: { ...logins, namespaces } });
+      const [all, listed] = [{ namespace: "web" }, { namespace: "web", serviceAccounts: ["default"] }];
+      const error = /revoke logins in web, which these pods still use: web\/edge-1\./;
+      await deploy(toSettings(all, listed, { namespace: "web", serviceAccounts: ["other"] }));
+      await deploy(toSettings(all, listed));
+
+      for (const remaining of [listed, all]) {
+        configure(toSettings(remaining));
+        await expectRejection(pair.project, error);
       }
     });
 

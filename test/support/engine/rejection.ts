@@ -3,6 +3,7 @@ import { mkdirSync, readFileSync, writeFileSync } from "fs";
 import { dirname, join } from "path";
 import { programDir } from "../../../cli/project/paths";
 import type { StoredResource } from "../../../lib/update/cluster-state";
+import { storedOutputsType } from "../../../lib/update/resource-names";
 import { isFullRun } from "../runner/scope";
 import { Project } from "./project";
 import { readRegion } from "./region";
@@ -26,6 +27,11 @@ export function withoutExport(project: Project, command: string): string {
   return command.replace(/^pulumi/, `cli=$(command -v pulumi) && PATH='${directory}':"$PATH" "$cli"`);
 }
 
+/** Even a rejected update adds these to a stack that lacks them: the Stash's provider, and a component without outputs. */
+function precedesGuard({ type, outputs }: StoredResource): boolean {
+  return type === "pulumi:providers:pulumi" || (type === storedOutputsType && outputs === undefined);
+}
+
 /**
  * Asserts that an update without a preview fails, and changes neither the state nor an instance.
  * @param inPreview whether to assert that a preview fails too. A preview does not query the servers.
@@ -36,8 +42,7 @@ export async function expectRejection(
   { flags = "", inPreview = isFullRun, canExport = true } = {},
 ): Promise<void> {
   const inspect = async () => ({
-    // The guard's Stash adds the engine's built-in provider to a stack that has none.
-    resources: (await exportResources(project)).filter(({ type }) => type !== "pulumi:providers:pulumi"),
+    resources: (await exportResources(project)).filter((resource) => !precedesGuard(resource)),
     instances: readRegion(project.regionFile).instances,
   });
   const before = await inspect();
