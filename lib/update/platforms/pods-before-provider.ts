@@ -68,7 +68,10 @@ export async function prepareStatefulSetUpdate(
   await prepareRotation(update, deployed);
 
   const pods = ref === undefined ? [] : await readServerPods(ref);
-  const newerVersion = findNewerRunningVersion(pods, { version: update.settings.version, image });
+  const newerVersion = await findNewerRunningVersion(update.transport, pods, {
+    version: update.settings.version,
+    image,
+  });
   if (newerVersion !== undefined) checkTargetChange(update, { ...deployed, "consul-version": newerVersion });
 
   const down = pods.find(hasNoContainer)?.name;

@@ -1,6 +1,7 @@
 import { isNewer } from "../../consul/versions/releases";
 import type { RolloutTarget } from "../../consul/versions/upgrade";
 import { findConsul } from "../../kubernetes/pod";
+import { probeServers, Transport } from "../../transport/transport";
 import { hasNoContainer, ServerPod } from "./pod-state";
 import { readServerPods, readStatefulSet, StatefulSetRef } from "./stateful-set";
 
@@ -50,14 +51,28 @@ export async function withRunningVersion(
  * Finds a version that someone has set with kubectl, which the StatefulSet's annotations do not record.
  * @returns undefined if no running pod has a newer image, or if the desired image is not tagged with Consul's version
  */
-export function findNewerRunningVersion(
+export async function findNewerRunningVersion(
+  transport: Transport,
   pods: readonly ServerPod[],
   desired: { readonly version: string; readonly image: string | undefined },
-): string | undefined {
+): Promise<string | undefined> {
   if (parseImageVersion(desired.image) !== desired.version) return undefined;
 
-  const versions = pods.filter((pod) => !hasNoContainer(pod)).map(readVersion);
+  const running = pods.filter((pod) => !hasNoContainer(pod));
+  const untagged = running.filter((pod) => readVersion(pod) === undefined).map(({ name }) => name);
+  const versions = [...running.map(readVersion), ...(await queryVersions(transport, untagged))];
   return versions.find((version) => version !== undefined && isNewer(version, desired.version));
+}
+
+/** For an image such as `consul:2.1`. Empty without a leader, when a new image may be the repair. */
+async function queryVersions(transport: Transport, names: readonly string[]): Promise<string[]> {
+  if (names.length === 0) return [];
+
+  const hosts = (await transport.list()).filter(({ status }) => status === "Running");
+  const servers = await probeServers(transport, hosts, {});
+  const samples = servers.flatMap(({ view }) => (view && "samples" in view ? view.samples : []));
+  const reported = samples.flatMap(({ health }) => health?.Servers ?? []);
+  return reported.filter(({ Name }) => names.includes(Name)).map(({ Version }) => Version);
 }
 
 /** The version that has written the servers' data, as far as a downgrade is concerned. Undefined if that is unknown. */

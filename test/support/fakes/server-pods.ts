@@ -94,6 +94,8 @@ export class FakeServerPods {
   readonly pods: Map<string, FakePod>;
   /** The StatefulSet's template. */
   template: Template = { revision: "a", image: "hashicorp/consul:1.22.3" };
+  /** The default cannot transfer leadership. */
+  reportedVersion = "1.14.11";
   /** The state of a pod that replaces a deleted one. */
   recreate: (name: string) => FakePodState = () => "ready";
   leader = "consul-server-1";
@@ -222,11 +224,12 @@ export class FakeServerPods {
       ["ready", "cut off", "bad sidecar", "evicted"].includes(this.pods.get(name)?.state ?? "");
     const hasLeader = isHealthy(server) && names.filter(isHealthy).length * 2 > names.length;
 
-    // This version cannot transfer leadership.
-    const samples = createHealthySamples({ names, version: "1.14.11", leader: this.leader }, server).map((sample) => {
-      const Servers = sample.health?.Servers.map((peer) => ({ ...peer, Healthy: isHealthy(peer.Name) }));
-      return hasLeader ? { ...sample, health: { Servers } } : { ...sample, leader: "", health: null, raft: null };
-    });
+    const samples = createHealthySamples({ names, version: this.reportedVersion, leader: this.leader }, server).map(
+      (sample) => {
+        const Servers = sample.health?.Servers.map((peer) => ({ ...peer, Healthy: isHealthy(peer.Name) }));
+        return hasLeader ? { ...sample, health: { Servers } } : { ...sample, leader: "", health: null, raft: null };
+      },
+    );
     return samples.map((sample) => `${JSON.stringify(sample)}\n`).join("");
   }
 }

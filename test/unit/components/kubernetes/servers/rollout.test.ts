@@ -215,6 +215,19 @@ describe("PodRollout", () => {
       }
     });
 
+    for (const tag of [":2.1", ":latest", ":2.1.1-ubi", `@sha256:${"0".repeat(64)}`]) {
+      it(`asks the servers for the version of consul${tag.slice(0, 10)}, and rejects only a downgrade`, async () => {
+        const live = { ...edited, image: `hashicorp/consul${tag}` };
+        pods.set(1, live);
+
+        pods.reportedVersion = "2.1.1";
+        await rejects(runHook({ stored: live, live, desired: changed }), /downgrade Consul from 2\.1\.1 to 1\.22\.3/);
+
+        pods.reportedVersion = "1.22.3";
+        await runHook({ stored: live, live, desired: changed });
+      });
+    }
+
     it("lets a refresh revert an image that no pod runs", async () => {
       pods.set(1, { ...edited, state: "no image" });
 
