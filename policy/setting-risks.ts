@@ -184,7 +184,7 @@ export const securityRules: readonly RiskRule[] = [
   ["apps", removed, keepsTokens],
   ["apps[]", removed, "Its token is revoked. Instances that still run can no longer register or read their keys"],
   ["apps[].namespace", addedOrChanged, "Whoever can read Secrets in that namespace gets the application's token"],
-  ["apps[].namespace", removed, "Its Secret is deleted, and its token becomes a stack output"],
+  ["apps[].namespace", removed, "Its Secret is deleted. The command `secret` prints its token"],
   ...permissions.map((name): RiskRule => [`apps[].${name}`, extended, grantsAccess]),
   ["apps[].policy", addedOrChanged, "Its token gets whatever these ACL rules allow"],
   ["apps[].preset", added, "Its token can register its services and read their configuration"],
