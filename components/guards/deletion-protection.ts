@@ -5,7 +5,7 @@ import * as pulumi from "@pulumi/pulumi";
 import { isUpdating } from "../lifecycle";
 import { readFlag } from "../pulumi/operation";
 import { resolveIfKnown } from "../pulumi/resolve-output";
-import { DeclaredResource, getRun } from "../pulumi/run";
+import { DeclaredResource, getOperation, getRun } from "../pulumi/run";
 import type { Scope } from "../scope";
 
 /**
@@ -13,6 +13,9 @@ import type { Scope } from "../scope";
  * not see resources that a callback declares later, so another resource must depend on those.
  */
 export function protectFromDestroy({ name, opts }: Scope): void {
+  // A refresh would store the dependencies of the current settings, and so drop resources that are still deployed.
+  if (getOperation() === "refresh") return;
+
   const declared = getRun().resources.filter(({ cluster }) => cluster === name);
   const isProtected = declared.some(({ protect }) => protect);
 
@@ -40,10 +43,13 @@ async function listDependencies(declared: readonly DeclaredResource[]): Promise<
 /**
  * The engine writes an invalid state if a resource depends on a new one that `--target` or `--exclude` has left out.
  * A component has no ID that would show this, but the engine keeps the parent of any dependency.
+ *
+ * A resource that fails under `--continue-on-error` has no ID either. It stays a dependency, so that the engine skips the
+ * Stash, which keeps the dependencies that it had.
  */
 async function mayBeSkipped(resource: pulumi.Resource): Promise<boolean> {
-  if (pulumi.CustomResource.isInstance(resource)) return isUpdating() && !(await resolveIfKnown(resource.id));
-
   const { cli } = getRun();
-  return Boolean(readFlag(cli, "--target", "t") ?? readFlag(cli, "--exclude"));
+  if (!readFlag(cli, "--target", "t") && !readFlag(cli, "--exclude")) return false;
+
+  return !pulumi.CustomResource.isInstance(resource) || (isUpdating() && !(await resolveIfKnown(resource.id)));
 }

@@ -5,9 +5,10 @@ import { writeFileSync } from "fs";
 import { buildServers, EcsProject } from "../support/engine/ecs-project";
 import { readResources } from "../support/engine/alicloud/resources";
 import { checkOutOrSkip, requirePulumi } from "../support/engine/project";
-import { detachDisk, readRegion, setInstanceStatus } from "../support/engine/region";
+import { detachDisk, readRegion, setInstanceStatus, updateRegion } from "../support/engine/region";
 import { exportResources } from "../support/engine/rejection";
 import { formatStackInit } from "../support/engine/vault";
+import { deleteInstance } from "../support/engine/zone-outage";
 import { programDir } from "../../cli/project/paths";
 import { useCleanups } from "../support/runner/cleanup";
 import { useTempDir } from "../support/runner/temp-dir";
@@ -91,6 +92,30 @@ describe("a destroy of a protected cluster", function () {
       }
 
       await project.expectSuccess(project.up);
+      await expectNothingDeleted();
+    });
+
+    it("deletes nothing after a refresh has run the program with settings that are not deployed", async () => {
+      configure({ servers: { ...ecsServers.servers, allowedCidrs: { nodes: ["10.17.0.0/16"] } } });
+      await project.expectSuccess("pulumi refresh --run-program --yes --skip-preview --non-interactive");
+
+      await expectNothingDeleted();
+      match(await project.expectFailure(`${project.destroy} --run-program`), /is protected/);
+      match(JSON.stringify(readResources(project.regionFile)), /10\.16\.0\.0/);
+    });
+
+    it("deletes nothing after such a refresh has found an instance deleted", async () => {
+      deleteInstance(project, "consul-2");
+      await project.expectSuccess("pulumi refresh --run-program --yes --skip-preview --non-interactive");
+
+      await expectNothingDeleted();
+    });
+
+    it("deletes nothing after an update has continued on an error", async () => {
+      updateRegion(project.regionFile, (region) => (region.unavailable = ["172.21.10.54"]));
+      configure({ dns: { clusterIp: "172.21.10.54" } });
+      match(await project.expectFailure(`${project.up} --continue-on-error`), /already allocated/);
+
       await expectNothingDeleted();
     });
 
