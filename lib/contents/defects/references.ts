@@ -39,8 +39,11 @@ function keepsQuotes(item: FileItem, text: string): boolean {
 
   const format = detectFormat(item);
   if (format === "properties") return /^[^\s#!=:]+[ \t]*[=:][^"\n]*\$\{pulumi-secret-json:/m.test(text);
-  // In YAML, the reference must start a value.
-  return format === "yaml" && /^[^#\n]*\$\{pulumi-secret-json:(?<!(?:(?:^|[[{,]|":) *|[:=-] +)\$\{[\w-]+:)/m.test(text);
+
+  // In YAML, the reference must start a value, which may have an anchor or a tag.
+  const withinValue =
+    /^[^#\n]*\$\{pulumi-secret-json:(?<!(?:(?:^|[[{,]|":)[ \t]*|[:=-][ \t]+)(?:[&!]\S+ +){0,2}\$\{[\w-]+:)/m;
+  return format === "yaml" && withinValue.test(text);
 }
 
 function detectFormat(item: FileItem): "yaml" | "properties" | undefined {
@@ -65,6 +68,9 @@ export function findAlteredSecret(item: FileItem, secrets: Readonly<Record<strin
 function isAltered(line: string, name: string, secrets: Readonly<Record<string, string>>): boolean {
   const marker = "PULUMI_SECRET";
   const secret = secrets[name] ?? "";
+
+  const isJsonValue = /^\s*[{[]/.test(secret) && /^\s*"[^"]*"\s*:\s*\$\{[^}]*\}\s*,?\s*$/.test(line);
+  if (isJsonValue) return false;
 
   // A line that is not a field or list item by itself is text, as in a block scalar.
   const withMarker = parseLine(insertSecrets(line, { [name]: marker }) as string);

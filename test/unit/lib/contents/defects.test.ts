@@ -6,7 +6,14 @@ import { useTempDirPerTest } from "../../../support/runner/temp-dir";
 
 const data = "kv/config/orders/data";
 const orders = { name: "orders", preset: "spring", kv: { write: [] } } as const;
-const contentsSecrets = { db: "hunter2", comment: "hunter #2", octal: "0123", quote: 'hunter"2', pin: "1234" };
+const contentsSecrets = {
+  db: "hunter2",
+  comment: "hunter #2",
+  octal: "0123",
+  quote: 'hunter"2',
+  pin: "1234",
+  object: '{"a":1}',
+};
 
 const service = (fields: object): object => ({
   Node: "db",
@@ -49,6 +56,8 @@ const rejected: readonly (readonly [...Case, RegExp])[] = [
   [data, "a:\n  password: ${pulumi-secret:comment}\n", /line 2: the secret comment needs quoting/],
   [data, "password: ${pulumi-secret:octal}\n", /the secret octal needs quoting/],
   ["kv/a.json", '{\n"password": "${pulumi-secret:quote}",\n"a": 1\n}', /the secret quote needs quoting/],
+  ["kv/a.json", '{\n"a": "${pulumi-secret:object}"\n}', /the secret object needs quoting/],
+  [data, "a: x &y ${pulumi-secret-json:db}\n", /quotes that pulumi-secret-json adds/],
   ["services/a.json", service({ Checks: [{ Name: "tcp" }] }), /check tcp: .* Status must be/],
   ["services/a.json", service({ Check: { Status: "passing" } }), /needs a Name or CheckID/],
   ["services/a.json", service({ Check: { Name: "a", Status: "passing", ServiceID: "db" } }), /service's ID, pg/],
@@ -71,6 +80,9 @@ const accepted: readonly Case[] = [
   [data, 'a: ${pulumi-secret:db}\nb: ${pulumi-secret:pin}\nc: "${pulumi-secret:comment}"\n'],
   [data, "a=${pulumi-secret:comment}\n"],
   ["kv/a.json", '{"a":${pulumi-secret-json:quote}}'],
+  ["kv/a.json", '{\n\t"a":\t${pulumi-secret-json:db},\n\t"b": [\n\t\t${pulumi-secret-json:db}\n\t]\n}'],
+  ["kv/a.json", '{\n"a": ${pulumi-secret:object},\n"b": ${pulumi-secret:object}\n}'],
+  [data, "a: &db ${pulumi-secret-json:db}\nb: *db\nc: !!str ${pulumi-secret-json:db}\n"],
   ["kv/config/orders/routes.yml", "a: 1\n"],
   ["kv/other/data", "a:\n\tb: 1\n"],
   ["services/a.json", service({ Address: "fd00::1", Check: { Name: "a", Status: "critical", ServiceID: "pg" } })],
