@@ -6,7 +6,7 @@ import { normalizeSpringServiceName } from "../lib/consul/acl/presets";
 import { springDiscoveryModes } from "../lib/apps/spring-environment";
 import { contents } from "./contents";
 import { reportDuplicates, rule } from "./validation";
-import { dnsLabel, flag, generation, integer, list, oneOf, text } from "./values";
+import { dnsLabel, flag, generation, integer, kvPrefix, list, oneOf, text } from "./values";
 
 /** Compares case-insensitively, as Consul's catalog does. */
 function matchesReservedService(pattern: string): boolean {
@@ -25,8 +25,7 @@ const prefixPattern = /^[^\s"\\/][^\s"\\]*$/;
 const expectedPrefix = "a KV prefix such as config/orders/, with no quotes or leading slash";
 const reservedPrefix = `${dirname(snapshotMetricsKey)}/`;
 
-/** Consul takes every character of a prefix literally. A final `*` is removed, because `services` has that form. */
-const readPrefix = text(expectedPrefix, prefixPattern).overwrite((value) => value.replace(/(?<=[^*])\*+$/, ""));
+const readPrefix = kvPrefix(expectedPrefix, prefixPattern);
 const writePrefix = readPrefix.refine(
   (prefix) => !reservedPrefix.startsWith(prefix) && !prefix.startsWith(reservedPrefix),
   { error: `must be ${expectedPrefix}, that does not overlap the reserved prefix ${reservedPrefix}` },

@@ -23,23 +23,26 @@ export function rejectIneffectiveSettings(settings: ParsedSettings, report: Issu
     }
   }
 
+  if (settings.agents?.platform === "kubernetes") {
+    validatePrefixes(["agents", "cache", "keyPrefixes"], settings.agents.cache.keyPrefixes, report);
+  }
+
   validateApiServer(settings, report);
   validateCacheCpu(settings, report);
 }
 
 function validatePermissions(path: Path, { kv, policy }: Permissions, report: IssueReporter): void {
-  for (const [access, prefixes] of Object.entries(kv)) {
-    for (const [i, prefix] of prefixes.entries()) {
-      if (!/[*{}\p{Cc}]/u.test(prefix)) continue;
-      report(
-        [...path, "kv", access, i],
-        "must be a literal prefix: Consul expands no wildcard, list or variable. List each prefix",
-      );
-    }
-  }
+  for (const [access, prefixes] of Object.entries(kv)) validatePrefixes([...path, "kv", access], prefixes, report);
 
   const policyError = policy === undefined ? undefined : validatePolicy(policy);
   if (policyError !== undefined) report([...path, "policy"], policyError);
+}
+
+function validatePrefixes(path: Path, prefixes: readonly string[], report: IssueReporter): void {
+  for (const [i, prefix] of prefixes.entries()) {
+    if (!/[*{}\p{Cc}]/u.test(prefix)) continue;
+    report([...path, i], "must be a literal prefix: Consul expands no wildcard, list or variable. List each prefix");
+  }
 }
 
 function validateApiServer({ servers, logins }: ParsedSettings, report: IssueReporter): void {

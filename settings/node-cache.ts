@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { defaultCacheImage } from "../lib/node-cache/config";
 import { image, resources } from "./kubernetes-values";
-import { duration, flag, list, parseDuration, text } from "./values";
+import { duration, flag, kvPrefix, list, parseDuration } from "./values";
 
 const expectedMaxAge = "a duration from 1s to 168h, such as 30m";
 const maxAge = duration(expectedMaxAge).refine(
@@ -11,7 +11,7 @@ const maxAge = duration(expectedMaxAge).refine(
 
 /** The prefixes become one parameter in nginx's configuration, which is limited to 4 KiB after URL encoding. */
 const maxPrefixBytes = 1000;
-const keyPrefix = text("a KV prefix without a leading slash, such as config/", /^[^/]/);
+const keyPrefix = kvPrefix("a KV prefix without a leading slash, such as config/", /^[^/]/);
 const keyPrefixes = list(keyPrefix, "a list of KV prefixes").refine(
   (prefixes) => Buffer.byteLength(prefixes.join()) <= maxPrefixBytes,
   { error: `must be at most ${maxPrefixBytes} bytes in total: use fewer, shorter prefixes` },

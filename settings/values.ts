@@ -16,6 +16,11 @@ export function text(expected: string, pattern = /\S/, isRejected?: (value: stri
     .meta({ pattern: pattern.source });
 }
 
+/** Consul takes every character of a KV prefix literally. A final `*` is removed, because `services` has that form. */
+export function kvPrefix(expected: string, pattern: RegExp): z.ZodString {
+  return text(expected, pattern).overwrite((value) => value.replace(/(?<=[^*])\*+$/, ""));
+}
+
 export const oneOf = <const T extends readonly [string, ...string[]]>(...values: T) =>
   z.enum(values, { error: `must be one of ${values.join(", ")}` });
 

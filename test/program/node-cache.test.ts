@@ -56,6 +56,17 @@ describe("consul:agents.cache", () => {
     await assert.rejects(readRequest("consul-cache", { resources: tooHigh }), /must be at least requests\.cpu/);
   });
 
+  it("takes a final * of a KV prefix as kv.read does, and rejects any other wildcard", async () => {
+    const runWithPrefix = (prefix: string) => runWith({ cache: { enabled: true, keyPrefixes: [prefix] } });
+
+    const { resources } = await runWithPrefix("settings/*");
+    const [prefixes] =
+      /(?<=\$key_prefixes \\")[^\\]*/.exec(JSON.stringify(resources.map(({ inputs }) => inputs))) ?? [];
+    assert.equal(prefixes, "settings%2F");
+
+    await assert.rejects(runWithPrefix("*"), /keyPrefixes\[0\].*must be a literal prefix/);
+  });
+
   it("rejects values that nginx cannot use, and an address filter that the cache would defeat", async () => {
     await assert.rejects(runWith({ cache: { maxAge: "500ms" } }), /maxAge.*from 1s/);
     await assert.rejects(runWith({ cache: { keyPrefixes: ["/config"] } }), /leading slash/);
