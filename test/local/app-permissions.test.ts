@@ -19,6 +19,14 @@ function buildRules(entry: object): string[] {
   return apps.map((app) => buildAppRules({ ...app, services: listAppServices(app) }).join("\n"));
 }
 
+function buildLoginPolicies(namespaces: readonly object[]): string[] {
+  const { logins } = parse({ "logins.namespaces": namespaces });
+  const reviewer = { apiServer: "", caCertificate: "", token: "" };
+  return buildLoginObjects({ project: "consul", stack: "prod" }, logins?.namespaces ?? [], reviewer)
+    .filter(({ file }) => file.startsWith("policy."))
+    .map(({ content }) => (JSON.parse(content) as { Rules: string }).Rules);
+}
+
 describe("the permissions of an entry, on a real server", function () {
   this.timeout("2m");
   const cluster = useCluster({ servers: 1, agents: 1 });
@@ -59,6 +67,31 @@ describe("the permissions of an entry, on a real server", function () {
       entry: { preset: "spring", policy: `${writesConfig}\nkey_prefix "config/ord" { policy = "deny" }` },
       allowed: ["read key config/orders/data", "write key config/application/data"],
       denied: ["write key config/orders/data", "read key config/ordinal"],
+    },
+    "the preset, and a policy that denies a part of kv.write": {
+      entry: {
+        preset: "spring",
+        kv: { read: ["config/application/public/"], write: ["config/"] },
+        policy: 'key_prefix "config/application" { policy = "deny" }',
+      },
+      allowed: ["write key config/orders/data", "read key config/application/public/a"],
+      denied: ["read key config/application/data", "read key config/application.yml"],
+    },
+    "services, and a policy that writes all intentions but theirs": {
+      entry: {
+        services: ["orders", "cart", "pay"],
+        policy: `service_prefix "" { policy = "read" intentions = "write" }
+          service "orders" { policy = "write" intentions = "read" }
+          service_prefix "c" { policy = "write" intentions = "write" }
+          service_prefix "c" { policy = "read" intentions = "deny" }`,
+      },
+      allowed: ["write intention pay", "read intention orders"],
+      denied: ["write intention orders", "write intention cart"],
+    },
+    "a policy with empty optional levels, as a template writes them": {
+      entry: { policy: 'mesh = ""\nservice "a" { policy = "write" intentions = "" }' },
+      allowed: ["write service a"],
+      denied: ["write intention a", "read mesh"],
     },
     "kv.read, and a policy that lists a shorter prefix": {
       entry: { kv: { read: ["config/orders/"] }, policy: 'key_prefix "" { policy = "list" }' },
@@ -116,20 +149,25 @@ describe("the permissions of an entry, on a real server", function () {
   }
 
   it("add up for a service account that two entries of logins match", async () => {
-    const { logins } = parse({
-      "logins.namespaces": [
-        { namespace: "shop", kv: { read: ["state/shared/"], write: ["config/"] } },
-        { namespace: "shop", serviceAccounts: ["orders"], preset: "spring", kv: { write: ["state/"] } },
-      ],
-    });
-    const reviewer = { apiServer: "", caCertificate: "", token: "" };
-    const policies = buildLoginObjects({ project: "consul", stack: "prod" }, logins?.namespaces ?? [], reviewer)
-      .filter(({ file }) => file.startsWith("policy."))
-      .map(({ content }) => (JSON.parse(content) as { Rules: string }).Rules);
+    const policies = buildLoginPolicies([
+      { namespace: "shop", kv: { read: ["state/shared/"], write: ["config/"] } },
+      { namespace: "shop", serviceAccounts: ["orders"], preset: "spring", kv: { write: ["state/"] } },
+    ]);
     const requests = ["write key config/orders/data", "write key state/shared/a"];
 
     deepEqual(await filterAllowed(policies, requests), requests);
     deepEqual(await filterAllowed(policies.slice(0, 1), requests), ["write key config/orders/data"]);
+  });
+
+  it("keep a key read-only that a login's policy names, if the namespace's entry reads it too", async () => {
+    const policy = 'key "config/application.yml" { policy = "read" }';
+    const policies = buildLoginPolicies([
+      { namespace: "shop", preset: "spring", services: ["web"] },
+      { namespace: "shop", serviceAccounts: ["orders"], kv: { write: ["config/"] }, policy },
+    ]);
+    const requests = ["write key config/web.yml", "write key config/application.yml"];
+
+    deepEqual(await filterAllowed(policies, requests), ["write key config/web.yml"]);
   });
 
   // Each of these is meant to allow reading config/a.

@@ -1,6 +1,6 @@
 import { AclObject, buildPolicy, buildToken } from "./objects";
 import { getSpringPermissions, PresetPermissions } from "./presets";
-import { findPrefixRule, formatPolicy, parsePolicy, Rule } from "./rules";
+import { findLevel, formatPolicy, parsePolicy, Rule } from "./rules";
 import { digest } from "../config/secrets";
 
 export interface AppPermissions {
@@ -62,19 +62,20 @@ export function buildAppRules(permissions: AppPermissions, shared?: AppPermissio
     ...parsePolicy(holder.policy ?? ""),
   ]);
 
-  function getKeyAccess(path: string): "read" | "list" | "write" {
-    const access = findPrefixRule(granted, "key", path)?.fields.policy;
+  function getKeyAccess(path: ReadPath): "read" | "list" | "write" {
+    const access = findLevel(granted, path, "policy");
     return access === "write" || access === "list" ? access : "read";
   }
 
   function formatServiceRule(service: string): string {
-    const intentions = findPrefixRule(granted, "service", service.replace(/\*$/, ""))?.fields.intentions;
+    const resource = service.endsWith("*") ? "service_prefix" : "service";
+    const intentions = findLevel(granted, { resource, name: service.replace(/\*$/, "") }, "intentions");
     return formatServiceWriteRule(service, intentions === "write");
   }
 
-  const formatKeyRule = ({ resource, path }: ReadPath): string =>
-    `${resource} "${path}" { policy = "${getKeyAccess(path)}" }`;
-  const isReadOnly = ({ path }: ReadPath): boolean => getKeyAccess(path) === "read";
+  const formatKeyRule = (path: ReadPath): string =>
+    `${path.resource} "${path.name}" { policy = "${getKeyAccess(path)}" }`;
+  const isReadOnly = (path: ReadPath): boolean => getKeyAccess(path) === "read";
 
   return [
     ...listWritableServices(permissions).map(formatServiceRule),
@@ -90,14 +91,18 @@ export function buildAppRules(permissions: AppPermissions, shared?: AppPermissio
 
 interface ReadPath {
   readonly resource: "key" | "key_prefix";
-  readonly path: string;
+  readonly name: string;
 }
 
 function listReadPaths(permissions: AppPermissions): ReadPath[] {
+  const { read, write } = permissions.kv;
   const { prefixes, keys } = getImpliedPermissions(permissions);
+  // Inside `kv.write`, a rule of the preset could only undo a `deny` of `policy`.
+  const isNeeded = (name: string): boolean => !write.some((prefix) => name.startsWith(prefix));
+
   return [
-    ...appendMissing(permissions.kv.read, prefixes).map((path) => ({ resource: "key_prefix", path }) as const),
-    ...keys.map((path) => ({ resource: "key", path }) as const),
+    ...appendMissing(read, prefixes.filter(isNeeded)).map((name) => ({ resource: "key_prefix", name }) as const),
+    ...keys.filter(isNeeded).map((name) => ({ resource: "key", name }) as const),
   ];
 }
 

@@ -104,7 +104,10 @@ function validateFields(rule: string, resource: string, fields: Rule["fields"]):
 
   for (const [field, value] of Object.entries(fields)) {
     if (!known.includes(field)) return `${rule} has no field ${JSON.stringify(field)}. Use ${known.join(" or ")}`;
-    if (!levels.includes(value as string)) return `the ${field} of ${rule} must be one of ${levels.join(", ")}`;
+    const isUnset = value === "" && (field === "intentions" || unnamedResources.includes(resource));
+    if (!isUnset && !levels.includes(value as string)) {
+      return `the ${field} of ${rule} must be one of ${levels.join(", ")}`;
+    }
   }
   return undefined;
 }
@@ -121,15 +124,21 @@ function formatRule({ resource, name, fields }: Rule): string {
   return `${resource} ${JSON.stringify(name)} { ${body.join(", ")} }`;
 }
 
-/** If rules have the same prefix, Consul takes the first of these. */
-const precedence: readonly unknown[] = ["deny", "write", "list", "read"];
+/** If rules have the same name, Consul takes the last of these, for each field by itself. */
+const precedence: readonly unknown[] = ["read", "list", "write", "deny"];
 
-/** The prefix rule that Consul applies to a name. */
-export function findPrefixRule(rules: readonly Rule[], kind: "key" | "service", name: string): Rule | undefined {
-  const length = (rule: Rule): number => rule.name?.length ?? 0;
-  const rank = (rule: Rule): number => precedence.indexOf(rule.fields.policy);
+/** The level that these rules give to the name or prefix of another rule. An exact rule outranks every prefix. */
+export function findLevel(
+  rules: readonly Rule[],
+  target: { readonly resource: string; readonly name: string },
+  field: "policy" | "intentions",
+): unknown {
+  const prefixResource = target.resource.replace(/(_prefix)?$/, "_prefix");
+  const matches = ({ resource, name = "" }: Rule): boolean =>
+    resource === prefixResource ? target.name.startsWith(name) : resource === target.resource && name === target.name;
+  const specificity = ({ resource, name = "" }: Rule): number => name.length + (resource === prefixResource ? 0 : 1);
+  const rank = (rule: Rule): number => precedence.indexOf(rule.fields[field]);
 
-  return rules
-    .filter((rule) => rule.resource === `${kind}_prefix` && name.startsWith(rule.name ?? ""))
-    .sort((a, b) => length(b) - length(a) || rank(a) - rank(b))[0];
+  const [rule] = rules.filter(matches).sort((a, b) => specificity(b) - specificity(a) || rank(b) - rank(a));
+  return rule?.fields[field];
 }
