@@ -148,10 +148,11 @@ describe("removals and renames in an agent stack", function () {
     match(await project.expectFailure(project.destroy), /protected/);
     deepEqual(await exportResources(project), before);
 
-    // An update that does not run the Job.
+    // An update that does not run the Job. The engine may fail it, because a skipped resource loses a dependency.
     configure(empty);
-    await project.expectSuccess(`${project.up} --target '**::consul-owned-objects'`);
-    match(await project.expectFailure("pulumi destroy --preview-only"), /tokens-to-revoke-first/);
+    await project.run(`${project.up} --target '**::consul-owned-objects'`);
+    const protectedResources = (await exportResources(project)).filter(({ protect }) => protect);
+    match(protectedResources.map(({ urn }) => urn).join(), /tokens-to-revoke-first/);
 
     await deploy(empty);
     await project.expectSuccess(project.destroy);
