@@ -85,6 +85,10 @@ describe("documented commands on a local cluster", function () {
       placeholders: async () => ({ "=ID": `=${(await api().put<{ ID: string }>("acl/policy", { Name: "old" })).ID}` }),
       expected: /^Name: +NEW$/m,
     },
+    "consul acl policy delete -id=ID": {
+      placeholders: async () => ({ "=ID": `=${(await api().put<{ ID: string }>("acl/policy", { Name: "gone" })).ID}` }),
+      expected: /deleted successfully/,
+    },
     "consul acl token update -accessor-id=anonymous -append-policy-name=POLICY": {
       placeholders: () => Promise.resolve({ POLICY: "NEW" }),
       expected: /^ +[0-9a-f-]+ - NEW$/m,
