@@ -36,14 +36,16 @@ describe("the ConsulCluster component", function () {
     const stack = await runCommittedStack("prod");
     const { resources, outputs } = await runWithFakes((transports) => {
       const cluster = new ConsulCluster("consul", readClusterArgs("prod"), {}, transports);
-      return Object.fromEntries(Object.keys(stack.outputs).map((name) => [name, cluster[name as "retryJoin"]]));
+      const names = [...Object.keys(stack.outputs), "managementToken"];
+      return Object.fromEntries(names.map((name) => [name, cluster[name as "retryJoin"]]));
     });
 
     const children = resources.filter(({ type }) => type !== "consul:index:ConsulCluster");
-    deepEqual(children.map(serializeResource).sort(), stack.resources.map(serializeResource).sort());
-    for (const name of ["retryJoin", "serverNames", "managementToken"]) {
-      deepEqual(outputs[name]?.secret, stack.outputs[name]?.secret, name);
-    }
+    // The component stores its outputs itself.
+    const ofStack = stack.resources.filter(({ type }) => type !== "consul:index:StoredOutputs");
+    deepEqual(children.map(serializeResource).sort(), ofStack.map(serializeResource).sort());
+    for (const name of ["retryJoin", "serverNames"]) deepEqual(outputs[name], stack.outputs[name], name);
+    equal(outputs.managementToken?.secret, true);
     ok(children.every(({ options }) => options.parent.includes("consul:index:ConsulCluster")));
   });
 
@@ -118,11 +120,11 @@ describe("the ConsulCluster component", function () {
     const [ca, otherCa] = [createCertificate(directory, "ca"), createCertificate(directory, "other")];
     const [caBundle, key, otherKey] = [readCertificate(ca), readKey(ca), readKey(otherCa)];
 
-    const { environment, servers } = readClusterArgs("prod");
+    const { environment, version, servers } = readClusterArgs("prod");
     const deploy = (caKey: string) =>
       runWithFakes((transports) => {
         const migration = { legacyTls: { caBundle, caKey: pulumi.secret(caKey) } };
-        new ConsulCluster("consul", { environment, servers, migration }, {}, transports);
+        new ConsulCluster("consul", { environment, version, servers, migration }, {}, transports);
       });
 
     const certificate = (await deploy(key)).resources.find(({ type }) => type.endsWith(":LocallySignedCert"));
