@@ -112,10 +112,10 @@ describe("consul:backups.replica", () => {
 
   it("changes no other resource, and none depends on the replica", async () => {
     const without = await runWithBackups("prod", { bucket: "first", replica: undefined });
-    deepEqual(
-      run.resources.filter(({ name }) => !name.startsWith("consul-backups-replica")),
-      without.resources,
-    );
+    // The protection from a destroy depends on every resource.
+    const isCompared = ({ name }: { name: string }) => !/^consul-(backups-replica|deletion-protection)/.test(name);
+
+    deepEqual(run.resources.filter(isCompared), without.resources.filter(isCompared));
   });
 
   it("uses transfer acceleration only between mainland China and other regions", async () => {

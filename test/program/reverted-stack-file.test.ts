@@ -12,7 +12,8 @@ type Changes = Readonly<Record<string, unknown>>;
 
 function buildConfig(changes: Changes): Record<string, string> {
   const entries = Object.entries(changes).map(([key, value]) => [`consul:${key}`, JSON.stringify(value)] as const);
-  return { ...readMinimalProdConfig(), ...Object.fromEntries(entries) };
+  // The mocks record only the stack's outputs, so the gossip keys have to be among them.
+  return { ...readMinimalProdConfig(), "consul:exportSecrets": "true", ...Object.fromEntries(entries) };
 }
 
 describe("a stack file that is older than the Pulumi state", function () {
