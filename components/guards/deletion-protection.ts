@@ -2,6 +2,7 @@
 // `--exclude-protected`, it keeps only what a protected resource depends on. So one protected resource has to depend on
 // all the others.
 import * as pulumi from "@pulumi/pulumi";
+import { deletionProtectionSuffix } from "../../lib/update/resource-names";
 import { isUpdating } from "../lifecycle";
 import { readFlag } from "../pulumi/operation";
 import { resolveIfKnown } from "../pulumi/resolve-output";
@@ -24,7 +25,7 @@ export function protectFromDestroy({ name, opts }: Scope): void {
   // would register the stored dependencies twice.
   const dependsOn = listDependencies(declared).then((dependencies) => (isProtected ? dependencies : []));
   new pulumi.Stash(
-    `${name}-deletion-protection`,
+    name + deletionProtectionSuffix,
     { input: "" },
     { ...opts, dependsOn, ...(isProtected && { protect: true }) },
   );

@@ -29,6 +29,9 @@ export function getRecordName(cluster: string): string {
   return `${cluster}-owned-objects`;
 }
 
+/** Ends the name of the Stash that depends on every other resource of a protected cluster. */
+export const deletionProtectionSuffix = "-deletion-protection";
+
 export function getAccessName(cluster = defaultClusterName): string {
   return `${cluster}-access`;
 }

@@ -137,6 +137,7 @@ describe("the policy pack and the program's features", () => {
 
     it(`allows all features together in ${stack}`, async () => {
       const run = await runFixture(stack, (config) => {
+        config["consul:springDiscovery"] ??= "none";
         for (const enable of Object.values(table)) enable(config);
       });
 
@@ -146,7 +147,10 @@ describe("the policy pack and the program's features", () => {
 
   it("runs the ACL Job on the host network only if the servers are on ECS", async () => {
     const usesHostNetwork = async (stack: string) => {
-      const { resources } = await runFixture(stack, set("apps", [orders]));
+      const { resources } = await runFixture(stack, (config) => {
+        config["consul:springDiscovery"] ??= "none";
+        set("apps", [orders])(config);
+      });
       const jobs = resources.filter(({ name }) => name === "consul-access-job");
       equal(jobs.length, 1);
       return getPath(jobs[0]?.inputs, "spec", "template", "spec", "hostNetwork");

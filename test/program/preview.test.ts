@@ -78,6 +78,7 @@ describe("npm run preview", () => {
     match(out, /^consul \(consul EcsServers\)\n {2}consul-consul-1-data \(alicloud EcsDisk, protected\)$/m);
     match(out, /^ {2}consul-consul-2 \(alicloud Instance, protected\)$/m);
     match(out, /^ {2}consul-agent \(kubernetes DaemonSet, after the servers and consul-agent-secrets\)$/m);
+    match(out, /^consul-deletion-protection \(pulumi Stash, protected, after the whole cluster\)$/m);
     ok(!out.includes("cloud-boothook"));
 
     const summary = out.split("\n").slice(0, 3);

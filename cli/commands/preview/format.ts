@@ -1,5 +1,6 @@
 import { styleText } from "util";
 import { stringify } from "yaml";
+import { deletionProtectionSuffix, storedOutputsType } from "../../../lib/update/resource-names";
 import { groupBy } from "../../../lib/util/collections";
 import { packaged } from "../../../lib/util/hints";
 import { parseUrn } from "../../../lib/util/urn";
@@ -144,8 +145,12 @@ interface ResourceIndex {
  * resource depends on every child of a component, the component is listed instead of its children and their
  * dependencies.
  */
-function listExplicitDependencies({ options }: PreviewResource, { byUrn, byParent }: ResourceIndex): string[] {
-  const { dependsOn = [], inputDependencies = {} } = options;
+function listExplicitDependencies({ name, options }: PreviewResource, { byUrn, byParent }: ResourceIndex): string[] {
+  const { inputDependencies = {} } = options;
+  // Everything depends on the stored outputs, but only to keep them through a destroy.
+  const dependsOn = (options.dependsOn ?? []).filter((urn) => byUrn.get(urn)?.type !== storedOutputsType);
+  if (name.endsWith(deletionProtectionSuffix) && dependsOn.length > 0) return ["the whole cluster"];
+
   const names: string[] = [];
   const impliedUrns = new Set(Object.values(inputDependencies).flat());
 

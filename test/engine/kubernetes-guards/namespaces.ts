@@ -2,7 +2,7 @@ import { deepEqual, match, ok } from "assert/strict";
 import { readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
-import { readInput, readNamespace } from "../../../lib/update/cluster-state";
+import { readInput } from "../../../lib/update/cluster-state";
 import { drainLog, readRegion, updateRegion } from "../../support/engine/region";
 import { expectRejection, exportResources, withoutExport } from "../../support/engine/rejection";
 import { itInFullRun } from "../../support/runner/scope";
@@ -41,7 +41,7 @@ function defineDeletionTests(stack: GuardedStack): void {
 
   const listObjects = async () =>
     (await exportResources(stack.project))
-      .filter((resource) => readNamespace(resource) === "gone")
+      .filter((resource) => readInput(resource, "metadata.namespace") === "gone")
       .map((resource) => ({ name: readInput(resource, "metadata.name"), id: resource.id, inputs: resource.inputs }));
 
   before(() => deployWithNamespace(stack, "gone", settings));
