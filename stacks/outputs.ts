@@ -236,8 +236,8 @@ function findApp(consul: ConsulOutputs, apps: Readonly<Record<string, AppAccess>
   throw getSharedError(
     consul,
     `the Consul stack has no token for application "${name}" (available: ${available}). ` +
-      "Add it to consul:apps in that stack, which needs the namespace to exist. So if this program declares that " +
-      "Namespace, replace the resource with a NamespacePatch, and create the namespace with kubectl",
+      "Add it to consul:apps in that stack. If its namespace does not exist yet, create it with kubectl, and replace " +
+      "any Namespace resource for it with a NamespacePatch. Keep a Namespace resource that is deployed",
   );
 }
 

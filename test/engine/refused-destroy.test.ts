@@ -39,8 +39,9 @@ describe("a destroy of a protected cluster", function () {
   }
 
   function configure(settings: object, stack = "prod"): void {
-    const entries = Object.entries({ ...common, ...settings }).map(([key, value]) => [`consul:${key}`, value]);
-    project.editConfig((config) => Object.assign(config, Object.fromEntries(entries)), stack);
+    project.editConfig((config) => {
+      for (const [key, value] of Object.entries({ ...common, ...settings })) config[`consul:${key}`] = value;
+    }, stack);
   }
 
   async function inspect(): Promise<object> {

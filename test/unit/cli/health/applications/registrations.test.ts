@@ -102,7 +102,7 @@ describe("findMissingServices, for a team's entry", () => {
     const pods = Object.entries({ cart: first, list: second }).map(([name, ip]) => {
       const pod = buildPod("shop", ip, { kind: "StatefulSet" });
       const ownerReferences = [{ apiVersion: "apps/v1", kind: "StatefulSet", name, uid: name, controller: true }];
-      return { ...pod, metadata: { name, namespace: "shop", ownerReferences } };
+      return Object.assign(pod, { metadata: { name, namespace: "shop", ownerReferences } });
     });
     const faults = findMissingServices({
       stackName: "prod",
