@@ -252,6 +252,7 @@ const table = {
   "engine/user-mocks": { tier: "release", needs: ["pulumi-sdk"] },
   "engine/schedule": { tier: "full" },
   "engine/lost-server": { tier: "full" },
+  "engine/lost-zones": { tier: "full" },
   "engine/peers": { tier: "full" },
   "engine/quorum-lost": { tier: "full" },
   "engine/rotate": { tier: "release" },
