@@ -134,6 +134,8 @@ describe("day-two commands, with servers in Kubernetes", function () {
     });
 
     match(await stacks.up("dev"), /consul-snapshot: \S+\.snap, raft index/);
+    // At some times of day, a scheduled snapshot would become the latest one in the middle of a test.
+    await kubectl("patch", "cronjob", "consul-snapshot", "--patch", JSON.stringify({ spec: { suspend: true } }));
     await deployWriter(cluster);
   });
 
