@@ -63,6 +63,13 @@ function readRollbackSettings(): ConfigTree {
   return parse(/```yaml\n([^]*?) *```/.exec(section)?.[1] ?? "") as ConfigTree;
 }
 
+/** The release puts the hook's script into each pod's environment, and the working tree refers to a ConfigMap. */
+function parseWithoutHookSource(apps: string): unknown {
+  return JSON.parse(apps, (_key, value: { name?: string } | null) =>
+    value?.name === "CONSUL_POD_HOOK" ? { name: value.name } : value,
+  );
+}
+
 for (const { title, readStackFile, change, isComponent, missing } of cases) {
   describe(`${title}, deployed with ${release},`, function () {
     this.timeout("20m").bail(true);
@@ -96,7 +103,8 @@ for (const { title, readStackFile, change, isComponent, missing } of cases) {
       return {
         stateful: await readStatefulResources(runPulumi, stack),
         servers: Object.values(readRegion(project.regionFile).instances).map(({ version }) => version),
-        outputs: await runPulumi("stack output consulImage && pulumi stack output apps --json"),
+        image: await runPulumi("stack output consulImage"),
+        apps: parseWithoutHookSource(await runPulumi("stack output apps --json 2>/dev/null")),
       };
     }
 
