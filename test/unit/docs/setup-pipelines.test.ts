@@ -548,7 +548,9 @@ describe("the manual's command that prints the fingerprints of GitHub's CA", () 
 
 describe("the manual's schedule for a plan with few minutes", () => {
   it("starts a job in every default maintenance window, with an hour to spare for a late start", () => {
-    const cron = /set the interval `(\d+) (\d+) \* \* (\d)-(\d)`/.exec(readProjectFile(page));
+    const cron = /set the interval `(\d+) (\d+) \* \* (\d)-(\d)`/.exec(
+      readProjectFile("docs/operations/maintenance.md"),
+    );
     ok(cron, "the manual has no such schedule");
     const [minute = 0, hour = 0, firstDay = 0, lastDay = 0] = cron.slice(1).map(Number);
     const { days, from, to } = maintenance.parse({});
