@@ -10,6 +10,7 @@ import { readSecret } from "../../lib/kubernetes/secret-users";
 import { getName } from "../../lib/update/cluster-state";
 import { useCluster } from "../support/local/cluster";
 import { startCli } from "../support/local/local-project";
+import { isTokenValid } from "../support/local/tokens";
 import { describeNamespace, useGuardedStack } from "./kubernetes-guards/stack";
 import { runJob } from "./removals/pair";
 
@@ -84,11 +85,7 @@ describe("a stack with several teams", function () {
 
     const valid: string[] = [];
     for (const [name, token] of tokens) {
-      const readSelf = consul.api("server-1", token).get("acl/token/self");
-      await readSelf.then(
-        () => valid.push(name),
-        (error: unknown) => match(String(error), /ACL not found/),
-      );
+      if (await isTokenValid(consul, token)) valid.push(name);
     }
     return valid.sort();
   }

@@ -13,6 +13,7 @@ import { testedVersion } from "../support/runner/consul-binary";
 import { documents } from "../support/docs/documents";
 import { useCluster } from "../support/local/cluster";
 import { runInServerShell } from "../support/local/server-shell";
+import { isTokenValid, reviewerJwt } from "../support/local/tokens";
 import { findCommand, readRunbook, toScript } from "../support/docs/runbook";
 
 /** A documented command's setup, placeholder values and expected output. */
@@ -208,9 +209,6 @@ describe("documented commands on a local cluster", function () {
   it("revoke the ACL objects of one owner on existing servers, and no others", async () => {
     const stacks = ["gone (agents)", "gone", "kept"].map((stack) => ({ project: "consul", stack }));
     const secrets = stacks.map(() => [randomUUID(), randomUUID()]);
-    const jwt = [{ alg: "RS256" }, { sub: "reviewer" }, {}]
-      .map((part) => Buffer.from(JSON.stringify(part)).toString("base64url"))
-      .join(".");
 
     for (const [index, stack] of stacks.entries()) {
       const grant = { name: "agents", rules: ['node_prefix "" { policy = "read" }'], secrets: secrets[index] ?? [] };
@@ -221,7 +219,7 @@ describe("documented commands on a local cluster", function () {
         Name: `method-${index}`,
         Type: "kubernetes",
         Description: appendOwner("logins", getGrantOwner(stack)),
-        Config: { Host: "https://127.0.0.1:6443", CACert: cluster.caCertificate, ServiceAccountJWT: jwt },
+        Config: { Host: "https://127.0.0.1:6443", CACert: cluster.caCertificate, ServiceAccountJWT: reviewerJwt },
       });
     }
 
@@ -235,15 +233,17 @@ describe("documented commands on a local cluster", function () {
       }
     }
 
-    const readStatus = async (token: string): Promise<number> =>
-      (await fetch(`${api().address}/v1/acl/token/self`, { headers: { "X-Consul-Token": token } })).status;
+    const accepted: string[] = [];
+    for (const token of secrets.flat()) {
+      if (await isTokenValid(cluster, token)) accepted.push(token);
+    }
     deepEqual(
       {
-        statuses: await Promise.all(secrets.flat().map(readStatus)),
+        accepted,
         methods: (await api().get<{ Name: string }[]>("acl/auth-methods")).map(({ Name }) => Name),
         policies: (await shell(listScript)).match(/stack (gone|kept)/g),
       },
-      { statuses: [403, 403, 403, 403, 200, 200], methods: ["method-2"], policies: ["stack kept"] },
+      { accepted: secrets.at(-1), methods: ["method-2"], policies: ["stack kept"] },
     );
   });
 

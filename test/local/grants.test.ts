@@ -8,6 +8,7 @@ import type { Send } from "../../lib/consul/api/client";
 import { cloudAssistantLimits } from "../../lib/transport/encrypted-exchange";
 import { NonRetryableError } from "../../lib/transport/transport";
 import { useCluster } from "../support/local/cluster";
+import { reviewerJwt } from "../support/local/tokens";
 
 const uuid = (n: number) => `f1c70e5a-0000-4000-8000-${String(n).padStart(12, "0")}`;
 const buildGrant = (name: string, ...numbers: number[]): Grant => ({
@@ -65,11 +66,10 @@ describe("syncGrants through a server's host", function () {
 
   it("deletes the auth method of a stack that no longer has a cluster", async () => {
     const api = cluster.api("server-1");
-    const token = [{ alg: "RS256" }, {}, {}].map((part) => Buffer.from(JSON.stringify(part)).toString("base64url"));
     const reviewer = {
       apiServer: "https://127.0.0.1:6443",
       caCertificate: cluster.caCertificate,
-      token: token.join("."),
+      token: reviewerJwt,
     };
     for (const stack of [prod, other]) {
       const login = { namespace: "web", serviceAccounts: [], kv: { read: [], write: [] } };

@@ -1,5 +1,4 @@
 import type { V1JobSpec } from "@kubernetes/client-node";
-import { equal } from "assert/strict";
 import { execFile } from "child_process";
 import { mkdtempSync, readdirSync, readFileSync, writeFileSync } from "fs";
 import { dirname, join } from "path";
@@ -13,6 +12,7 @@ import { checkOutOrSkip, Project, requirePulumi } from "../../support/engine/pro
 import { formatStackInit } from "../../support/engine/vault";
 import { reservePrefix } from "../../support/local/addresses";
 import { TestCluster, useCluster } from "../../support/local/cluster";
+import { isTokenValid, reviewerJwt } from "../../support/local/tokens";
 import { useCleanups } from "../../support/runner/cleanup";
 import { findToolOrSkip } from "../../support/runner/tools";
 import { Kube, startControlPlane } from "../../support/system/kube";
@@ -176,12 +176,7 @@ export function usePair(): Pair {
     async readToken(stack = agentsStack) {
       return readFiles(await exportState(stack), "Secret", "consul-access-orders").token ?? "";
     },
-    async isValid(token) {
-      const url = `${consul.api("server-1").address}/v1/acl/token/self`;
-      const { status } = await fetch(url, { headers: { "X-Consul-Token": token } });
-      if (status !== 200) equal(status, 403);
-      return status === 200;
-    },
+    isValid: (token) => isTokenValid(consul, token),
     async listAclObjects() {
       return [...(await listOwned("policies")), ...(await listOwned("auth-methods"))].map(({ Name }) => Name).sort();
     },
@@ -228,9 +223,6 @@ function adaptFile(name: string, content: string, { caCertificate }: TestCluster
   if (!name.startsWith("method.")) return content;
 
   // Consul parses the CA and the token, which the fake provider makes up.
-  const jwt = [{ alg: "RS256" }, { sub: "reviewer" }, {}].map((part) =>
-    Buffer.from(JSON.stringify(part)).toString("base64url"),
-  );
-  const Config = { Host: logins.apiServer, CACert: caCertificate, ServiceAccountJWT: jwt.join(".") };
+  const Config = { Host: logins.apiServer, CACert: caCertificate, ServiceAccountJWT: reviewerJwt };
   return JSON.stringify({ ...(JSON.parse(content) as object), Config });
 }
