@@ -7,7 +7,7 @@ import { programDir } from "../../cli/project/paths";
 import { useCleanups } from "../support/runner/cleanup";
 import { setDaysLeft } from "../support/engine/certificates";
 import { Project, requirePulumi } from "../support/engine/project";
-import { readRegion, setInstanceStatus } from "../support/engine/region";
+import { failNextCall, readRegion } from "../support/engine/region";
 
 describe("the pipelines' commands, with the Pulumi CLI", function () {
   this.timeout("20m");
@@ -88,21 +88,22 @@ describe("the pipelines' commands, with the Pulumi CLI", function () {
   });
 
   it("retry a renewal that failed after the first server", async () => {
-    const listInstances = () => Object.entries(readRegion(project.regionFile).instances);
-    const listDigests = () => listInstances().map(([, { configDigest }]) => configDigest);
-    const before = listDigests();
-    const listRenewed = () => listDigests().map((digest, i) => digest !== before[i]);
-    const [secondId = ""] = listInstances()[1] ?? [];
+    const listInstances = () => Object.values(readRegion(project.regionFile).instances);
+    const oldDigests = listInstances().map(({ configDigest }) => configDigest);
+    const listRenewed = () =>
+      listInstances()
+        .filter(({ configDigest }) => !oldDigests.includes(configDigest))
+        .map(({ name }) => name);
     await setDaysLeft(project, /-cert$/, 59);
 
-    setInstanceStatus(project.regionFile, secondId, "Stopped");
+    // The provider tags an instance after its Consul has reloaded.
+    failNextCall(project.regionFile, "AddTags", "InternalError");
     match(await project.expectFailure(applyDue), /`pulumi up` failed/);
-    deepEqual(listRenewed(), [true, false, false]);
+    deepEqual(listRenewed(), ["consul-1"]);
 
-    setInstanceStatus(project.regionFile, secondId, "Running");
     const { text } = await project.run(applyDue);
     match(text, /the scheduled renewal at \S+ failed: the schedule retries it/);
-    deepEqual(listRenewed(), [true, true, true], text);
+    deepEqual(listRenewed(), ["consul-1", "consul-2", "consul-3"], text);
   });
 
   it("do not revert code or settings that were deployed without a commit", async () => {
