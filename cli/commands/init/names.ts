@@ -33,11 +33,20 @@ export function listNewStacks(ref: string, twoStacks: boolean): [NewStack, ...Ne
   return twoStacks ? [describe("-servers", "servers"), describe("-agents", "agents")] : [describe("", "all")];
 }
 
-/** Only a name that says so gets `prod`, because that protects the servers from `pulumi destroy`. */
+/** Only a name that says so, in any of its words, gets `prod`, because that protects the servers from `pulumi destroy`. */
 export function inferEnvironment(ref: string): Environment {
-  const words = getNameOfStack(ref).toLowerCase().split(/[-_.]/);
-  if (words[0] === "prod" || words[0] === "production") return "prod";
-  return words[0] === "staging" ? "staging" : "dev";
+  const name = splitWords(getNameOfStack(ref)).join(" ");
+
+  if (/\b(?<!\b(non|not|pre) )(prod|prd|production)\b/.test(name)) return "prod";
+  return /\b(staging|pre ?(prod|prd|production))\b/.test(name) ? "staging" : "dev";
+}
+
+/** Splits at punctuation, digits and capitals: `shopProd2-EU` has the words shop, prod and eu. */
+function splitWords(name: string): string[] {
+  return name
+    .replace(/([a-z])([A-Z])/g, "$1 $2")
+    .toLowerCase()
+    .split(/[^a-z]+/);
 }
 
 /** Leaves room for the RAM role name that `consul:backups` derives from the datacenter. */
