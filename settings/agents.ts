@@ -71,7 +71,7 @@ const kubernetesAgents = z.strictObject({
   hostDataPath: hostDataPath
     .default(defaultDataPath)
     .describe(
-      "Host directory for the agent's data. The stored data lets a restarted pod keep its Consul node identity.",
+      "Host directory for the agent's data. The stored data lets a restarted pod keep its Consul node identity and its registrations. A change is rejected while connected pods run.",
     ),
   leaveOnStop: flag
     .default(false)

@@ -1,4 +1,5 @@
 // Pods stay ready without their node's agent, but they leave discovery, and their lookups fail.
+import { resolve } from "path/posix";
 import { connectToApi, ApiError } from "../../lib/kubernetes/api";
 import { readFingerprint } from "../../lib/kubernetes/cluster-identity";
 import { ConnectOptions, findKubeconfigFile, readDocuments } from "../../lib/kubernetes/kubeconfig";
@@ -17,16 +18,28 @@ import type { Preflight } from "./update-guard";
 const allowedBy = "app-tokens";
 const overrideHint = `To disconnect them anyway, add ${allowedBy} to consul:gate.allowDeletion`;
 
-/** Rejects an update that would delete the agents, or move them to another cluster, while connected pods run. */
+interface Change {
+  /** Such as "this update would delete the agents". */
+  readonly effect: string;
+  readonly fix: string;
+}
+
+/** Rejects an update that would delete the agents, move them to another cluster or move their data, while connected pods run. */
 export function createAgentRemovalPreflight(settings: Settings, cluster: ClusterAccess | undefined): Preflight {
   const { agents, apps, logins, gate } = settings;
 
-  async function describeChange(state: ClusterState, daemonSet: StoredResource): Promise<string | undefined> {
-    if (cluster === undefined || agents?.platform !== "kubernetes") return "this update would delete the agents";
+  async function describeChange(state: ClusterState, daemonSet: StoredResource): Promise<Change | undefined> {
+    if (cluster === undefined || agents?.platform !== "kubernetes") {
+      return describeDeletion("this update would delete the agents");
+    }
 
     const fingerprint = await waitForFingerprint(cluster);
-    if (fingerprint === undefined || !isInOtherCluster(state, daemonSet, fingerprint)) return undefined;
-    return "consul:cluster selects another Kubernetes cluster, so this update would delete the agents in the first one";
+    if (fingerprint !== undefined && isInOtherCluster(state, daemonSet, fingerprint)) {
+      return describeDeletion(
+        "consul:cluster selects another Kubernetes cluster, so this update would delete the agents in the first one",
+      );
+    }
+    return describeDataMove(daemonSet, agents.hostDataPath);
   }
 
   async function check(state: ClusterState): Promise<void> {
@@ -36,14 +49,13 @@ export function createAgentRemovalPreflight(settings: Settings, cluster: Cluster
     const change = await describeChange(state, daemonSet);
     if (change === undefined) return;
 
-    const unknown = `${change}, and cannot check whether pods there need them`;
+    const unknown = `${change.effect}, and cannot check whether pods there need them`;
     const connected = await rejectIfUnknown(unknown, overrideHint, () => listConnectedPods(state, daemonSet));
-    const pods = skipBrokenPods(connected, `${change}, which these unready pods use`);
+    const pods = skipBrokenPods(connected, `${change.effect}, which these unready pods use`);
     if (pods.length === 0) return;
 
     throw new Error(
-      `${change}, which these pods still use: ${formatPods(pods)}. First delete their workloads. To move them without ` +
-        `an outage, give the other cluster a stack of its own (${formatDocsPath("operations/two-stacks.md")}). ${overrideHint}`,
+      `${change.effect}, which these pods still use: ${formatPods(pods)}. ${change.fix}. ${overrideHint}`,
     );
   }
 
@@ -52,6 +64,27 @@ export function createAgentRemovalPreflight(settings: Settings, cluster: Cluster
     triggers: { agents: agents?.platform },
     check,
     runsInPreview: cluster && (apps ?? logins) ? "always" : true,
+  };
+}
+
+function describeDeletion(effect: string): Change {
+  const fix =
+    "First delete their workloads. To move them without an outage, give the other cluster a stack of its own " +
+    `(${formatDocsPath("operations/two-stacks.md")})`;
+  return { effect, fix };
+}
+
+/** An agent that starts in another directory has no registrations, and most clients do not register again. */
+function describeDataMove({ inputs }: StoredResource, path: string): Change | undefined {
+  const spec = inputs?.spec as { template?: { spec?: { volumes?: { hostPath?: { path?: unknown } }[] } } } | undefined;
+  const deployed = spec?.template?.spec?.volumes?.find(({ hostPath }) => hostPath)?.hostPath?.path;
+  if (typeof deployed !== "string" || resolve(deployed) === resolve(path)) return undefined;
+
+  return {
+    effect: "consul:agents.hostDataPath has changed, so the agents would lose their registrations",
+    fix:
+      `Set it back to ${deployed}. If you move the data, those pods stay out of discovery until you restart them ` +
+      `(${formatDocsPath("runbooks/troubleshooting.md#an-agent-loses-its-registrations")})`,
   };
 }
 

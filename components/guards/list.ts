@@ -37,7 +37,7 @@ export function listPreflights(
     ...inEveryOperation,
     // A ConsulCluster has another name.
     cluster && createRenamePreflight(cluster),
-    // Connected pods would lose their agents.
+    // Connected pods would lose their agents, or their registrations.
     createAgentRemovalPreflight(settings, cluster),
     // Applications would lose the cache that they are configured for.
     cluster && settings.agents?.platform === "kubernetes" ? createCachePreflight(cluster) : undefined,

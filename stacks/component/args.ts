@@ -720,7 +720,7 @@ export interface ConsulClusterArgs {
       minReadySeconds?: number;
     };
     /**
-     * Host directory for the agent's data. The stored data lets a restarted pod keep its Consul node identity. Default: "/var/lib/consul-agent".
+     * Host directory for the agent's data. The stored data lets a restarted pod keep its Consul node identity and its registrations. A change is rejected while connected pods run. Default: "/var/lib/consul-agent".
      */
     hostDataPath?: string;
     /**

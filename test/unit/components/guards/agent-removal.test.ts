@@ -22,7 +22,7 @@ const connectedPod = {
 
 describe("the preflight of removed agents", () => {
   const defer = useCleanupsPerTest();
-  const withAgents = { agents: { platform: "kubernetes" }, gate: {} };
+  const withAgents = { agents: { platform: "kubernetes", hostDataPath: "/var/lib/consul-agent" }, gate: {} };
   let pods: Record<"first" | "second", object[]>;
   let clusters: { name: string; cluster: { server: string } }[];
   let kubeconfig: string;
@@ -54,7 +54,9 @@ describe("the preflight of removed agents", () => {
       toResource("pulumi:providers:kubernetes", getProviderName("consul"), {
         inputs: { kubeconfig, context: "", clusterIdentifier: fingerprint.digests[0] },
       }),
-      toResource("kubernetes:apps/v1:DaemonSet", "consul-agent", {}),
+      toResource("kubernetes:apps/v1:DaemonSet", "consul-agent", {
+        inputs: { spec: { template: { spec: { volumes: [{}, { hostPath: { path: "/var/lib/consul-agent" } }] } } } },
+      }),
       toResource("kubernetes:core/v1:Secret", "consul-access-orders", {
         inputs: { metadata: { namespace: "shop", name: "orders-consul-token" } },
       }),
@@ -92,6 +94,23 @@ describe("the preflight of removed agents", () => {
     it("passes it if no pod is connected", async () => {
       pods.first = [{ ...connectedPod, spec: { containers: [{ name: "app" }] } }];
       await check({ gate: {} });
+    });
+  });
+
+  describe("with another agents.hostDataPath", () => {
+    const withPath = (hostDataPath: string) => ({ agents: { platform: "kubernetes", hostDataPath }, gate: {} });
+
+    it("rejects the update while a connected pod runs", () =>
+      rejects(
+        check(withPath("/data/consul")),
+        /would lose their registrations, which these pods still use: shop\/orders-1\. Set it back to \/var\/lib\/consul-agent\./,
+      ));
+
+    it("passes another spelling of the same directory", () => check(withPath("/var/lib/consul-agent/")));
+
+    it("passes it if no pod is connected", async () => {
+      pods.first = [];
+      await check(withPath("/data/consul"));
     });
   });
 
