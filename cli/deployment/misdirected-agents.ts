@@ -2,6 +2,7 @@
 // remove the CA or the key that they use.
 
 import { parseState } from "../../components/pulumi/decrypted-state";
+import { shareCertificate } from "../../lib/util/pem";
 import { getNameOfStack, getOrganizationOfStack, placeholderOrganization } from "../../lib/util/stack-reference";
 import { getStackFileName, listStackNames, readStackFile } from "../project/stack-file";
 import { formatReference } from "./hints";
@@ -47,10 +48,7 @@ function mayNameOtherServers(name: string, servers: Stack): boolean {
 async function assertOtherServers(name: string, servers: Stack): Promise<void> {
   const state = parseState(await runPulumi("stack", "export", "--stack", getSibling(servers, name)));
   const { caCertificate } = getStackOutputs(state);
-
-  // During a rotation, the output has two certificates.
-  const certificates = servers.outputs.caCertificate.match(/-----BEGIN.*?-----END/gs) ?? [];
-  if (typeof caCertificate !== "string" || !certificates.some((pem) => caCertificate.includes(pem))) return;
+  if (typeof caCertificate !== "string" || !shareCertificate(servers.outputs.caCertificate, caCertificate)) return;
 
   const organization = getOrganizationOfStack(formatReference(servers)) ?? placeholderOrganization;
   throw new Error(

@@ -2,6 +2,7 @@
 
 import type { V1JobSpec } from "@kubernetes/client-node";
 import { findStackId } from "../consul/acl/applications";
+import { shareCertificate } from "../util/pem";
 import { getName, hasKind, StoredResource } from "./cluster-state";
 import { getOwnerRecordName } from "./resource-names";
 
@@ -38,10 +39,8 @@ function mayWriteTo(servers: ServerIdentity, job: StoredResource, resources: rea
   const bundles = resources
     .filter((resource) => hasKind(resource, "ConfigMap") && resource.parent === job.parent)
     .map(({ inputs }) => (inputs?.data as Record<string, unknown> | undefined)?.["ca.pem"]);
-  // During a rotation, the output has two certificates.
-  const certificates = servers.caCertificate.match(/-----BEGIN.*?-----END/gs) ?? [];
   const mayTrust = (bundle: unknown): boolean =>
-    typeof bundle !== "string" || certificates.some((pem) => bundle.includes(pem));
+    typeof bundle !== "string" || shareCertificate(servers.caCertificate, bundle);
   if (bundles.length === 0 || bundles.some(mayTrust)) return true;
 
   const hosts = listJobHosts(job);

@@ -1,5 +1,6 @@
 import { X509Certificate } from "crypto";
 import { formatDocsPath } from "../../../lib/util/hints";
+import { findPemBlocks } from "../../../lib/util/pem";
 import { daysUntil } from "../../../lib/util/timestamp";
 import type { StackOutputs } from "../../deployment/stack";
 import type { Finding } from "../../report/finding";
@@ -43,8 +44,7 @@ export function toExpiration(what: string, expires: Date, now: Date): Expiration
 }
 
 function parseCaBundle(bundle: string): CertificateAuthority[] {
-  const pems = bundle.match(/-----BEGIN CERTIFICATE-----[^]*?-----END CERTIFICATE-----/g) ?? [];
-  return pems.map((pem) => {
+  return findPemBlocks(bundle, "CERTIFICATE").map((pem) => {
     const { subject, validFrom, validTo } = new X509Certificate(pem);
     const generation = /CN=Consul CA (\d+)/.exec(subject)?.[1];
     const name = generation === undefined ? foreignCaLabel : `certificate authority ${generation}`;

@@ -1,6 +1,7 @@
 // Reads the CA of a legacy cluster, which signs the new servers' certificates during a migration (docs/operations/migration.md).
 
 import { createPrivateKey, KeyObject, X509Certificate } from "crypto";
+import { findPemBlocks } from "../../util/pem";
 
 /** A CA that can sign certificates. */
 export interface LegacySigner {
@@ -11,12 +12,6 @@ export interface LegacySigner {
   readonly chainPem: string;
   /** When the first certificate from this CA up to the root expires. */
   readonly expires: Date;
-}
-
-/** Returns each PEM block whose label ends with `label`, without a byte order mark, indentation or carriage returns. */
-function findPemBlocks(text: string, label: string): string[] {
-  const pattern = new RegExp(`-----BEGIN ([A-Z ]*${label})-----[^]*?-----END \\1-----`, "g");
-  return (text.match(pattern) ?? []).map((block) => `${block.replace(/\s*[\r\n]\s*/g, "\n")}\n`);
 }
 
 /** Returns the distinct certificates in a PEM bundle, or an empty list if any of them is damaged. */
