@@ -2,7 +2,7 @@ import { defaultDrainSeconds } from "./apps";
 import { isFollowed } from "./controller";
 import { findOverlaps, Overlap } from "./name-overlaps";
 import type { Settings } from "./schema";
-import { formatNames } from "../lib/consul/migration/legacy-nodes";
+import { formatNames } from "../lib/util/names";
 import { groupBy } from "../lib/util/collections";
 
 /** Entries of `apps` and `logins` that grant more, or do less, than they seem to. */

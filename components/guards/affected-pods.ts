@@ -1,4 +1,4 @@
-import { formatNames } from "../../lib/consul/migration/legacy-nodes";
+import { formatNames } from "../../lib/util/names";
 import type { KubernetesApi } from "../../lib/kubernetes/api";
 import { listPods } from "../../lib/kubernetes/pod-api";
 import { hasPodEnded, isPodOutOfService, Pod } from "../../lib/kubernetes/pod";

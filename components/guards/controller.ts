@@ -4,7 +4,7 @@ import { injectedGateAnnotation } from "../../lib/apps/injection";
 import { listsReadinessGate, readinessGate } from "../../lib/controller/runtime/config";
 import { findCondition, Pod } from "../../lib/kubernetes/pod";
 import { ClusterState, listStored, readNamespace } from "../../lib/update/cluster-state";
-import { formatNames } from "../../lib/consul/migration/legacy-nodes";
+import { formatNames } from "../../lib/util/names";
 import { formatDocsPath } from "../../lib/util/hints";
 import { listFollowedNamespaces } from "../../settings/controller";
 import { createLog } from "../lifecycle";

@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from "util";
 import { admissionGroup, appLabel, findInjectionApiProblem, InjectedApp } from "../../lib/apps/injection";
 import { buildInjectionPolicies } from "../../lib/apps/injection-policy";
-import { formatNames } from "../../lib/consul/migration/legacy-nodes";
+import { formatNames } from "../../lib/util/names";
 import { ClusterState, listStored, readInput } from "../../lib/update/cluster-state";
 import { formatDocsPath } from "../../lib/util/hints";
 import { KubernetesAgentsSettings } from "../../settings";

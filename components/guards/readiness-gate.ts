@@ -4,7 +4,7 @@ import * as pulumi from "@pulumi/pulumi";
 import { appLabel, InjectedApp, isWorker, roleLabel, workerRole } from "../../lib/apps/injection";
 import { readPolicyApps } from "../../lib/apps/injection-policy";
 import { listUnregisteredPods } from "../../lib/apps/unregistered-pods";
-import { formatNames } from "../../lib/consul/migration/legacy-nodes";
+import { formatNames } from "../../lib/util/names";
 import { listsReadinessGate } from "../../lib/controller/runtime/config";
 import { listSecrets } from "../../lib/controller/runtime/pod";
 import type { PodObject } from "../../lib/controller/runtime/pod-object";

@@ -1,7 +1,7 @@
 // Only the stack's Job, or its Grants, revokes tokens. Deleting that resource revokes nothing. And a pod whose token is
 // revoked stays ready, although its service leaves discovery.
 import { tokenSecretSuffix } from "../../lib/apps/object-names";
-import { formatNames } from "../../lib/consul/migration/legacy-nodes";
+import { formatNames } from "../../lib/util/names";
 import type { Pod } from "../../lib/kubernetes/pod";
 import { ClusterState, listStored } from "../../lib/update/cluster-state";
 import { listAppSecrets, listLoginNamespaces, logsIn, usesSecret } from "../../lib/update/guards/connected-pods";

@@ -1,6 +1,6 @@
 // A pod reads its token only when it starts. Once that token is revoked, the pod stays ready, but its heartbeats are
 // denied, and its service leaves discovery.
-import { formatNames } from "../../lib/consul/migration/legacy-nodes";
+import { formatNames } from "../../lib/util/names";
 import { listTokenUsers } from "../../lib/kubernetes/secret-users";
 import { findRevocation, readDeployedTokens } from "../../lib/update/guards/app-tokens";
 import { ClusterState } from "../../lib/update/cluster-state";

@@ -1,4 +1,4 @@
-import { formatNames } from "../../../lib/consul/migration/legacy-nodes";
+import { formatNames } from "../../../lib/util/names";
 import { connectToApi } from "../../../lib/kubernetes/api";
 import { describeBlockers } from "../../../lib/kubernetes/workload-restart";
 import { listTokenUsers, planSecretRestarts, restartSecretUsers } from "../../../lib/kubernetes/secret-users";

@@ -1,6 +1,6 @@
 // One rotation for all entries of consul:apps. Each phase is a single update of a stack.
 
-import { formatNames } from "../../../lib/consul/migration/legacy-nodes";
+import { formatNames } from "../../../lib/util/names";
 import { groupBy, mapConcurrently } from "../../../lib/util/collections";
 import type { Step } from "../../operation/steps";
 import type { DeployTarget } from "../../operation/targets";

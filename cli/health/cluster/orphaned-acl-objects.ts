@@ -5,7 +5,7 @@ import { parseState, State } from "../../../components/pulumi/decrypted-state";
 import { parseOwner, StackName } from "../../../lib/consul/acl/applications";
 import { parseResponse } from "../../../lib/consul/api/client";
 import { inServerShell } from "../../../lib/consul/hints";
-import { formatNames } from "../../../lib/consul/migration/legacy-nodes";
+import { formatNames } from "../../../lib/util/names";
 import { listAppliedStackIds, listMovedStackIds, listRecordedStackIds } from "../../../lib/update/stack-ids";
 import { formatDocsPath } from "../../../lib/util/hints";
 import { getNameOfStack, getOrganizationOfStack } from "../../../lib/util/stack-reference";

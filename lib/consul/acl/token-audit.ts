@@ -1,6 +1,6 @@
 import { formatDocsPath } from "../../util/hints";
 import { Command } from "../commands";
-import { formatNames } from "../migration/legacy-nodes";
+import { formatNames } from "../../util/names";
 
 /** What is known about the ACL tokens of the services in the catalog. */
 export interface TokenAudit {

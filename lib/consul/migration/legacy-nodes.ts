@@ -1,4 +1,4 @@
-import { escapeControlCharacters } from "../../util/escape";
+import { formatNames } from "../../util/names";
 import { Command } from "../commands";
 import { isRunningStatus, memberStatus } from "../members";
 
@@ -28,8 +28,6 @@ export interface NodeInventory {
 
 export const listNodes: Command = [{ script: "remote/consul/legacy-nodes.sh", args: [] }];
 
-const maxNamesInMessage = 25;
-
 /** Parses the output of `listNodes`. */
 export function parseNodeInventory(output: string, serverNames: readonly string[]): NodeInventory {
   const rows = output.split("\n").map((line) => line.split("\t"));
@@ -52,12 +50,6 @@ export function parseNodeInventory(output: string, serverNames: readonly string[
     orphans: select("orphan").map(([, name = "", address = ""]) => ({ name, address })),
     scriptChecks: select("script").map(([, node = "", check = ""]) => `${node}/${check}`),
   };
-}
-
-/** Joins names for a message, and abbreviates a long list. */
-export function formatNames(names: readonly string[]): string {
-  const shown = escapeControlCharacters(names.slice(0, maxNamesInMessage).join(", "));
-  return names.length > maxNamesInMessage ? `${shown} and ${names.length - maxNamesInMessage} more` : shown;
 }
 
 export function formatNodes(nodes: readonly (NodeAddress & Partial<Member>)[]): string {

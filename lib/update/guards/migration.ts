@@ -1,12 +1,7 @@
 import { Command } from "../../consul/commands";
 import { onlyAddsKeys } from "../../consul/config/gossip";
-import {
-  formatNames,
-  formatNodes,
-  listNodes,
-  NodeInventory,
-  parseNodeInventory,
-} from "../../consul/migration/legacy-nodes";
+import { formatNodes, listNodes, NodeInventory, parseNodeInventory } from "../../consul/migration/legacy-nodes";
+import { formatNames } from "../../util/names";
 import { MigrationStep, planMigrationStep } from "../../consul/migration/steps";
 import { auditTokens, describeTokenUncertainty, parseTokenAudit, TokenAudit } from "../../consul/acl/token-audit";
 import { getAllowedNetworks, getRolloutTarget, RolloutTarget } from "../../consul/versions/upgrade";
