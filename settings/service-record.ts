@@ -9,8 +9,9 @@ interface Holder {
   readonly services: readonly string[];
 }
 
-interface LoginPolicy {
+export interface LoginPolicy {
   readonly namespace: string;
+  /** `*` stands for an entry without `serviceAccounts`. */
   readonly account: string;
 }
 
@@ -37,21 +38,28 @@ export function describeLostServices(deployed: readonly string[], settings: Sett
   });
 }
 
-/** One for each policy of consul:logins. The account `*` stands for an entry without `serviceAccounts`. */
+/** One for each policy of consul:logins. */
 export function listLoginEntries({ logins }: Settings): string[] {
   return (logins?.namespaces ?? []).flatMap(({ namespace, serviceAccounts }) =>
-    (serviceAccounts.length > 0 ? serviceAccounts : ["*"]).map((account) => `login ${namespace} ${account}`),
+    (serviceAccounts.length > 0 ? serviceAccounts : ["*"]).map((account) => formatLoginEntry({ namespace, account })),
   );
+}
+
+export function formatLoginEntry({ namespace, account }: LoginPolicy): string {
+  return `login ${namespace} ${account}`;
+}
+
+export function parseLoginEntries(record: readonly string[]): LoginPolicy[] {
+  return record.flatMap((entry) => {
+    const [kind, namespace = "", account = ""] = entry.split(" ");
+    return kind === "login" ? [{ namespace, account }] : [];
+  });
 }
 
 /** The policies of consul:logins that the last update had, and these settings lack. */
 export function listLostLogins(deployed: readonly string[], settings: Settings): LoginPolicy[] {
   const kept = new Set(listLoginEntries(settings));
-
-  return deployed.flatMap((entry) => {
-    const [kind, namespace = "", account = ""] = entry.split(" ");
-    return kind === "login" && !kept.has(entry) ? [{ namespace, account }] : [];
-  });
+  return parseLoginEntries(deployed.filter((entry) => !kept.has(entry)));
 }
 
 function listHolders({ apps = [], logins }: Settings): Holder[] {

@@ -3,14 +3,16 @@
 import { tokenSecretSuffix } from "../../lib/apps/object-names";
 import { formatNames } from "../../lib/util/names";
 import type { Pod } from "../../lib/kubernetes/pod";
-import { ClusterState, listStored } from "../../lib/update/cluster-state";
+import { ClusterState, getName, listStored } from "../../lib/update/cluster-state";
 import { listAppSecrets, listLoginNamespaces, logsIn, usesSecret } from "../../lib/update/guards/connected-pods";
 import { getAccessName, getAppSecretName } from "../../lib/update/resource-names";
 import { formatDocsPath } from "../../lib/util/hints";
 import type { Settings } from "../../settings";
-import { listLostLogins } from "../../settings/service-record";
+import { formatLoginEntry, listLostLogins, LoginPolicy, parseLoginEntries } from "../../settings/service-record";
 import type { ClusterAccess } from "../kubernetes/cluster/cluster";
+import { createLog } from "../lifecycle";
 import { getRun } from "../pulumi/run";
+import { exportDecryptedStack } from "../pulumi/stack-state";
 import { formatPods, listAffectedPods, skipBrokenPods } from "./affected-pods";
 import type { Preflight } from "./update-guard";
 
@@ -23,13 +25,12 @@ export function createTokenRemovalPreflight(settings: Settings, cluster: Cluster
   const { apps, logins, monitoring, backups, gate } = settings;
   const isAllowed = gate.allowDeletion?.includes(allowedBy) ?? false;
 
-  async function check(state: ClusterState, changed: readonly string[], record: readonly string[]): Promise<void> {
+  async function check(state: ClusterState, _: readonly string[], record: readonly string[]): Promise<void> {
     checkRevocation(state);
     if (cluster === undefined || isAllowed) return;
 
     await checkRemovedApps(cluster, state);
-    await checkRemovedLogins(cluster, state, changed.includes("logins"));
-    await checkReplacedLogins(cluster, record);
+    await checkRemovedLogins(cluster, [...record, ...(await listUnrecordedLogins(state, record, settings))]);
   }
 
   const triggers = {
@@ -86,30 +87,48 @@ async function checkRemovedApps(cluster: ClusterAccess, state: ClusterState): Pr
   });
 }
 
-/** The state shows the namespaces, but not their service accounts. So the pods show which of those have logged in. */
-async function checkRemovedLogins(cluster: ClusterAccess, state: ClusterState, hasChanged: boolean): Promise<void> {
-  const listEntries = (namespace: string | undefined) =>
-    cluster.settings.logins?.namespaces.filter((login) => login.namespace === namespace) ?? [];
-  const isListed = ({ metadata, spec }: Pod): boolean =>
-    listEntries(metadata.namespace).some(({ serviceAccounts }) =>
-      serviceAccounts.includes(spec.serviceAccountName ?? ""),
+/** The entries that the record lacks, because a release up to 0.9.0 wrote it, or `--target` left it out. */
+async function listUnrecordedLogins(
+  state: ClusterState,
+  record: readonly string[],
+  { logins }: Settings,
+): Promise<string[]> {
+  const recorded = new Set(parseLoginEntries(record).map(({ namespace }) => namespace));
+  const namespaces = listLoginNamespaces(state).filter((namespace) => !recorded.has(namespace));
+  if (namespaces.length === 0) return [];
+
+  const policies = await readJobLogins(state);
+  return namespaces.flatMap((namespace) => {
+    const applied = policies.filter((policy) => policy.namespace === namespace);
+    if (applied.length > 0) return applied.map(formatLoginEntry);
+
+    const isRemoved = !logins?.namespaces.some((login) => login.namespace === namespace);
+    return isRemoved ? [formatLoginEntry({ namespace, account: "*" })] : [];
+  });
+}
+
+/** Releases up to 0.10.0 applied the policies with a Job, whose Secret has a file for each. */
+async function readJobLogins(state: ClusterState): Promise<LoginPolicy[]> {
+  const name = `${getAccessName(state.name)}-secrets`;
+  const secret = listStored(state, "Secret").find((resource) => getName(resource) === name);
+  if (secret === undefined) return [];
+
+  const decrypted = await exportDecryptedStack().catch((error: unknown) => {
+    createLog().warn(
+      `cannot check whether this update revokes a service account's logins: ${(error as Error).message}`,
     );
+    return [];
+  });
+  const files = decrypted.find((resource) => resource.urn === secret.urn && !resource.delete)?.inputs?.data ?? {};
 
-  const namespaces = listLoginNamespaces(state)
-    .filter((namespace) => hasChanged || listEntries(namespace).length === 0)
-    .filter((namespace) => listEntries(namespace).every(({ serviceAccounts }) => serviceAccounts.length > 0));
-  if (namespaces.length === 0) return;
-
-  await rejectIfUsed(cluster, {
-    change: `this update would revoke logins in ${formatNames(namespaces)}`,
-    namespaces,
-    isAffected: (pod) => logsIn(pod) && !isListed(pod),
-    fix: "Keep their service accounts in consul:logins until then",
+  return Object.keys(files).flatMap((file) => {
+    const [, namespace, account = "*"] = /^policy\.login_[0-9a-f]+_([^_]+)(?:_(.+))?\.json$/.exec(file) ?? [];
+    return namespace === undefined ? [] : [{ namespace, account }];
   });
 }
 
 /** A login's token is revoked with any of its policies, even if another entry lets the account log in again. */
-async function checkReplacedLogins(cluster: ClusterAccess, record: readonly string[]): Promise<void> {
+async function checkRemovedLogins(cluster: ClusterAccess, record: readonly string[]): Promise<void> {
   const lost = listLostLogins(record, cluster.settings);
   const namespaces = [...new Set(lost.map(({ namespace }) => namespace))];
   if (namespaces.length === 0) return;
@@ -123,7 +142,7 @@ async function checkReplacedLogins(cluster: ClusterAccess, record: readonly stri
     change: `this update would revoke logins in ${formatNames(namespaces)}`,
     namespaces,
     isAffected: (pod) => logsIn(pod) && hadLostPolicy(pod),
-    fix: "The entry that remains covers only new logins, so pods that keep running must be restarted after the update",
+    fix: "Keep their entries in consul:logins until then: another entry covers only new logins",
   });
 }
 
