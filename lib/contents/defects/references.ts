@@ -70,7 +70,9 @@ function isAltered(line: string, name: string, secrets: Readonly<Record<string, 
   const secret = secrets[name] ?? "";
 
   const isJsonValue = /^\s*[{[]/.test(secret) && /^\s*"[^"]*"\s*:\s*\$\{[^}]*\}\s*,?\s*$/.test(line);
-  if (isJsonValue) return false;
+  // JavaScript would round a long integer, which Spring keeps.
+  const isInteger = /^[1-9]\d*$/.test(secret);
+  if (isJsonValue || isInteger) return false;
 
   // A line that is not a field or list item by itself is text, as in a block scalar.
   const withMarker = parseLine(insertSecrets(line, { [name]: marker }) as string);

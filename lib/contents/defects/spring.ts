@@ -1,7 +1,7 @@
 // Finds configuration that Spring Cloud Consul ignores, misreads or cannot parse. See "Spring Cloud Consul" in
 // docs/contributing/assumptions/consul.md.
 
-import { loadAll, YAMLException } from "js-yaml";
+import { DEFAULT_SCHEMA, loadAll, State, Type, YAMLException } from "js-yaml";
 import { CST, Lexer } from "yaml";
 import type { Item } from "../../consul/kinds/model";
 import { textOfItem } from "../mask";
@@ -13,6 +13,9 @@ const dataKey = /^config\/[^/]+\/data$/;
 const fileKey = /^config\/[^/]+\.(ya?ml|properties)$/;
 const fileInContext = /^(config\/([^/,]+)[^/]*)\/([^/]+)\.(?:ya?ml|properties)$/i;
 
+const nestedBlock = /^[ \t]*[^\s=#!][^\s=]*:[ \t]*(?:[|>][-+]?|#.*)?\r?\n(?:#.*\r?\n|\r?\n)*(?:[ \t]|- )/m;
+const beyondLatin1 = /^[ \t]*[^\s#!].*[^\0-\xff]/m;
+
 /** Only the application knows the format of a `data` key, so its text decides. Undefined for other keys. */
 export function detectSpringFormat(item: Item): "yaml" | "properties" | undefined {
   if (fileKey.test(item.name)) return item.name.endsWith(".properties") ? "properties" : "yaml";
@@ -20,21 +23,22 @@ export function detectSpringFormat(item: Item): "yaml" | "properties" | undefine
 
   const text = textOfItem(item);
   if (/^\s*[{[<]/.test(text)) return undefined;
+  if (nestedBlock.test(text)) return "yaml";
 
-  const opensBlock = /^[ \t]*[^\s=#!][^\s=]*:[ \t]*(?:[|>][-+]?|#.*)?\r?\n(?:#.*\r?\n|\r?\n)*(?:[ \t]|- )/m.test(text);
-  if (opensBlock) return "yaml";
-  if (/^[ \t]*[\w.[\]-]+[ \t]*=/m.test(text)) return "properties";
-  return /^[ \t]*[\w.[\]-]+:\s/m.test(text) ? "yaml" : undefined;
+  const hasField = /^[ \t]*[\w.[\]-]+:\s/m.test(text);
+  if (!/^[ \t]*[\w.[\]-]+[ \t]*=/m.test(text)) return hasField ? "yaml" : undefined;
+
+  // In YAML, such a line can continue a value.
+  return hasField && parseYaml(insertPlaceholders(text)).error === undefined ? "yaml" : "properties";
 }
 
 export function findSpringDefect(item: Item, { isReadBySpring }: DefectContext): Defect | undefined {
   const { name } = item;
 
-  const [, context, application, file] = fileInContext.exec(name) ?? [];
-  if (file !== undefined) {
-    const hasSpringName = file === application || /^(application|bootstrap|data)(-|$)/i.test(file);
-    const message = `Spring ignores this key, unless it is the application's data-key. Move it to kv/${context}/data`;
-    return hasSpringName ? { message, isUncertain: !isReadBySpring(name) } : undefined;
+  const replacement = findReplacementKey(name);
+  if (replacement !== undefined) {
+    const message = `Spring ignores this key, unless it is the application's data-key. Move its settings to kv/${replacement}`;
+    return { message, isUncertain: !isReadBySpring(name) };
   }
   if (!dataKey.test(name) && !fileKey.test(name)) return undefined;
 
@@ -47,21 +51,42 @@ export function findSpringDefect(item: Item, { isReadBySpring }: DefectContext):
   }
 
   const format = detectSpringFormat(item);
-  if (format === "properties" && /^[ \t]*[^\s#!].*[^\0-\xff]/m.test(text)) {
+  if (format === "properties" && beyondLatin1.test(text)) {
     const message = "Spring reads properties as ISO-8859-1, and other characters become ?. Use \\uXXXX, or YAML";
     return { message, isUncertain: !isReadBySpring(name) };
   }
+  if (format !== "yaml") return undefined;
 
-  const yaml = format === "yaml" ? insertPlaceholders(text) : "";
-  // Text from a web page or an input method has these spaces, which become part of a name.
-  const wideIndent = /^ *[\u00a0\u3000][ \u00a0\u3000]*[\w.-]+:/m.exec(yaml);
-  if (wideIndent) {
-    const line = yaml.slice(0, wideIndent.index).split("\n").length;
-    return { message: `line ${line}: YAML needs plain spaces instead of a no-break or full-width one` };
+  // Properties can be written as `name: value` too.
+  const worksAsProperties = dataKey.test(name) && !nestedBlock.test(text) && !beyondLatin1.test(text);
+  return findYamlDefect(insertPlaceholders(text), worksAsProperties);
+}
+
+/** For a key that is named like one of Spring's files, the key that Spring reads for the same profile. */
+function findReplacementKey(name: string): string | undefined {
+  const [, context, application, file] = fileInContext.exec(name) ?? [];
+  if (file === undefined) return undefined;
+  if (file === application || /^(application|bootstrap|data)$/i.test(file)) return `${context}/data`;
+
+  const profile = /^(?:application|bootstrap)-(.+)/i.exec(file)?.[1];
+  return profile && `config/${application},${profile}/data`;
+}
+
+function findYamlDefect(text: string, worksAsProperties: boolean): Defect | undefined {
+  const parsed = parseYaml(text);
+  if (parsed.wideIndentLine !== undefined) {
+    return {
+      message: `line ${parsed.wideIndentLine}: YAML needs plain spaces instead of a no-break or full-width one`,
+    };
   }
 
-  const error = findTab(yaml) ?? findSyntaxError(yaml);
-  return error === undefined ? undefined : { message: `${error}, so Spring would not start` };
+  const error = findTab(text) ?? parsed.error;
+  if (error === undefined) return undefined;
+
+  const message = `${error}, so Spring would not start`;
+  return worksAsProperties
+    ? { message: `${message}, unless its format is properties`, isUncertain: true }
+    : { message };
 }
 
 /** SnakeYAML accepts a tab only within a scalar or comment, or after an unquoted scalar. */
@@ -83,14 +108,38 @@ function findTab(text: string): string | undefined {
   return undefined;
 }
 
+/** Compares integer keys by their digits. As JavaScript numbers, two long IDs would be the same key. */
+const schema = DEFAULT_SCHEMA.extend({
+  implicit: [
+    new Type("tag:yaml.org,2002:int", {
+      kind: "scalar",
+      resolve: (text: string) => /^[-+]?(\d[\d_]*|0[box]\w+)$/.test(text),
+      construct: (text: string) => `integer ${text}`,
+    }),
+  ],
+});
+
+interface ParsedYaml {
+  readonly error?: string;
+  /** The first key that starts with a space from a web page or an input method, and so is not indented. */
+  readonly wideIndentLine: number | undefined;
+}
+
 /** js-yaml has the same origin as SnakeYAML. The `yaml` package rejects indentation that they accept. */
-function findSyntaxError(text: string): string | undefined {
+function parseYaml(text: string): ParsedYaml {
+  let wideIndentLine: number | undefined;
+  const listener = (event: string, { input, position, line, result }: State): void => {
+    const isKey = event === "close" && typeof result === "string" && input.endsWith(`${result}:`, position + 1);
+    if (isKey && /^[\u00a0\u3000][ \u00a0\u3000]*[\w.-]+$/.test(result)) wideIndentLine ??= line + 1;
+  };
+
   try {
-    loadAll(text);
-    return undefined;
+    loadAll(text, null, { schema, listener });
+    return { wideIndentLine };
   } catch (error) {
     const { reason, mark } = error as Partial<YAMLException>;
     // The rest of the reason can quote the value.
-    return `line ${(mark?.line ?? 0) + 1}: invalid YAML (${reason?.split(/ ["!]|: /)[0] ?? "cannot be parsed"})`;
+    const cause = reason?.split(/ ["!]|: /)[0] ?? "cannot be parsed";
+    return { error: `line ${(mark?.line ?? 0) + 1}: invalid YAML (${cause})`, wideIndentLine };
   }
 }

@@ -65,7 +65,7 @@ function syntaxWarning({ name, value }: Item): string | undefined {
   const text = insertPlaceholders(value);
   try {
     if (extension !== ".json") {
-      const [error] = parseYamlDocuments(text).flatMap(({ errors }) => errors);
+      const [error] = parseYamlDocuments(text, { intAsBigInt: true }).flatMap(({ errors }) => errors);
       return error && `line ${error.linePos?.[0].line ?? 1}: invalid YAML (${error.code})`;
     }
     parseJson(text);
