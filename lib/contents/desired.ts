@@ -18,6 +18,7 @@ import { insertSecrets, referencedSecrets } from "./secrets";
 
 /** The settings that affect contents. */
 export interface ContentsSettings<Secret = unknown> {
+  readonly datacenter?: string | undefined;
   readonly contents?: string | undefined;
   readonly secretKeys?: Readonly<Record<string, Secret>> | undefined;
   readonly contentsSecrets?: Readonly<Record<string, Secret>> | undefined;
@@ -154,13 +155,14 @@ export function loadDesiredState({
   };
 }
 
-function buildDefectContext({ apps = [], contentsSecrets = {} }: ContentsSettings): DefectContext {
+function buildDefectContext({ datacenter, apps = [], contentsSecrets = {} }: ContentsSettings): DefectContext {
   const names = apps.flatMap(({ name, preset, services = [] }) =>
     preset === "spring" ? listAppServices({ name, preset, services }) : [],
   );
   const { prefixes, keys } = names.length > 0 ? getSpringPermissions(names) : { prefixes: [], keys: [] };
 
   return {
+    datacenter,
     secretNames: Object.keys(contentsSecrets),
     isReadBySpring: (key) => [...prefixes, ...keys].some((prefix) => key.startsWith(prefix)),
   };

@@ -298,6 +298,29 @@ describe("contents, through npm start and npm run contents", () => {
       equal(await test.consul.get("catalog/node/rds"), null);
     });
 
+    it("are registered in the stack's datacenter, whichever their file names", async () => {
+      const Service = { Service: "pg", Namespace: "default" };
+      const Check = { Node: "host", Name: "port", Status: "passing", ServiceID: "pg", Namespace: "default" };
+      const file = service("pg", { Datacenter: "elsewhere", Service, Check });
+
+      match(await start({ "services/pg.json": file, "kv/a": "1" }), /Datacenter: ignored/);
+
+      deepEqual(await serviceIds(), ["pg"]);
+      await hasKeys({ a: "1" });
+      await run(0, "diff");
+    });
+
+    it("are missing on a node that only has a DNS name, which pull reports", async () => {
+      await test.consul.put("catalog/register", { Node: "host", Address: "10.0.0.5" });
+      edit({ ".consulignore": "!services/" });
+
+      for (const paths of [[], ["services/host"]]) {
+        match(await run(0, "pull", ...paths), /Skipped, a node without a service.*\n {2}services\/host/);
+      }
+      ok(!existsSync(join(test.directory, "services")));
+      doesNotMatch(await run(0, "diff"), /Only in Consul/);
+    });
+
     it("do not overwrite a node that someone else registered", async () => {
       await test.consul.put("catalog/register", service("theirs", { NodeMeta: { team: "dba" } }));
       await rejects(start({ "services/a.json": service("a") }), /changes NodeMeta of an unmanaged node/);

@@ -18,6 +18,7 @@ import { isInSync } from "../../../lib/contents/plan";
 import { runtimeStateReason } from "../../../lib/contents/runtime-state";
 import { listObjects } from "../../../lib/contents/stores";
 import { encodeKey } from "../../../lib/contents/stores/keys";
+import { isNodeWithoutService } from "../../../lib/contents/stores/services";
 import { getKeys } from "../../../lib/contents/transactions";
 import { formatDocsPath } from "../../../lib/util/hints";
 import { showProgress } from "../../framework/output";
@@ -143,6 +144,8 @@ function reasonToSkip(
   item: ItemRef,
   records: readonly LedgerRecord[],
 ): string | undefined {
+  if (isNodeWithoutService(item)) return "a node without a service, which a folder cannot declare";
+
   const otherFolder = desired.elsewhere.get(idOf(item));
   if (otherFolder !== undefined) return `declared in ${otherFolder}`;
 

@@ -8,6 +8,7 @@ import { runtimeStateReason } from "../../../lib/contents/runtime-state";
 import type { Step } from "../../../lib/contents/step";
 import { listObjects } from "../../../lib/contents/stores";
 import { encodeKey } from "../../../lib/contents/stores/keys";
+import { isNodeWithoutService } from "../../../lib/contents/stores/services";
 import type { Context } from "./context";
 
 /** One item, or `count` keys whose names start with `name`. */
@@ -34,7 +35,7 @@ export async function countUndeclared(
   // Objects are the items other than keys. Those that a running program maintains (runtime state) do not count.
   const liveObjects = await listObjects(client.send, selection.kinds);
   const undeclaredObjects = liveObjects.filter(
-    (item) => !declaredIds.has(idOf(item)) && runtimeStateReason(item) === undefined,
+    (item) => !declaredIds.has(idOf(item)) && !isNodeWithoutService(item) && runtimeStateReason(item) === undefined,
   );
 
   // The PATH kv/a/b selects the keys under a/b/ and also the key a/b itself, which a count of that prefix misses.

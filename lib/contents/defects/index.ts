@@ -7,6 +7,6 @@ import { findSpringDefect } from "./spring";
 import type { Defect, DefectContext } from "./types";
 
 export function findDefects(item: FileItem, context: DefectContext): Defect[] {
-  const own = item.kind === "keys" ? findSpringDefect(item, context) : findObjectDefect(item);
+  const own = item.kind === "keys" ? findSpringDefect(item, context) : findObjectDefect(item, context);
   return [findReferenceDefect(item, context), own].filter((defect) => defect !== undefined);
 }

@@ -6,15 +6,23 @@ import { Item, Json, splitName } from "../../consul/kinds/model";
 import { listDurations } from "../../consul/kinds/normalize";
 import { isTemplate } from "../../consul/kinds/queries";
 import { insertPlaceholders } from "../secrets";
-import type { Defect } from "./types";
+import type { Defect, DefectContext } from "./types";
 
 const statuses: readonly unknown[] = ["passing", "warning", "critical"];
 const protocols = ["tcp", "http", "http2", "grpc"];
 
-export function findObjectDefect(item: Item): Defect | undefined {
+export function findObjectDefect(item: Item, { datacenter }: DefectContext): Defect | undefined {
   const check = item.kind === "services" ? checkService : item.kind === "queries" ? checkQuery : checkEntry;
   const message = check(item.value as Json, item.name) ?? checkDurations(item);
-  return message === undefined ? undefined : { message };
+  if (message !== undefined) return { message };
+
+  const { Datacenter } = item.value as Json;
+  const namesOtherDatacenter = item.kind === "services" && Datacenter && Datacenter !== datacenter;
+  if (datacenter === undefined || !namesOtherDatacenter) return undefined;
+  return {
+    message: `Datacenter: ignored, so the service is registered in ${datacenter}. Remove it`,
+    isUncertain: true,
+  };
 }
 
 function checkService(registration: Json, name: string): string | undefined {

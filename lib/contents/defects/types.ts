@@ -6,6 +6,8 @@ export interface Defect {
 }
 
 export interface DefectContext {
+  /** The setting consul:datacenter. */
+  readonly datacenter: string | undefined;
   /** The names in consul:contentsSecrets. */
   readonly secretNames: readonly string[];
   /** Whether `preset: spring` lets an application of the stack read a key. */

@@ -10,7 +10,7 @@ import {
   register,
   toNodeFields,
 } from "../../consul/kinds/catalog";
-import { DeclaredItem, Json, LiveItem, omit, splitName } from "../../consul/kinds/model";
+import { DeclaredItem, ItemRef, LiveItem, omit, splitName } from "../../consul/kinds/model";
 import { stripGenerated } from "../../consul/kinds/normalize";
 import { agentCheckId, Check, checksOf, nodeOf } from "../../consul/kinds/registration";
 import type { Step } from "../step";
@@ -22,8 +22,7 @@ export const serviceStore: Store = {
       send,
       items.map(({ name }) => splitName(name)[0]),
     );
-    // A node without services is returned as a service with an empty ID, so that it is not overwritten unnoticed.
-    return nodes.flatMap((node) => toLiveItems(node.services.length > 0 ? node : { ...node, services: [{ ID: "" }] }));
+    return nodes.flatMap(toLiveItems);
   },
   writes: (steps, declared) => {
     const services = declared.filter(({ kind }) => kind === "services");
@@ -33,7 +32,12 @@ export const serviceStore: Store = {
   },
 };
 
-/** Lists the services of nodes that have no Consul agent. */
+/** Such a node is read as a service with an empty ID, so that it is neither overwritten nor left out unnoticed. */
+export function isNodeWithoutService({ kind, name }: ItemRef): boolean {
+  return kind === "services" && splitName(name)[1] === "";
+}
+
+/** Lists the services of nodes that have no Consul agent, and such nodes without a service. */
 export async function listServices(send: Send): Promise<LiveItem[]> {
   const [nodes = [], checks = []] = await getAll<{ Node: string }[]>(send, ["catalog/nodes", agentChecksPath]);
 
@@ -53,7 +57,7 @@ export async function removeEmptyNodes(send: Send, names: readonly string[]): Pr
 
 /** For each service of a node, the registration that would recreate it. */
 function toLiveItems({ node, services, checks }: CatalogNode): LiveItem[] {
-  return services.map((Service) => {
+  return (services.length > 0 ? services : [{ ID: "" }]).map((Service) => {
     const Checks = checks
       .filter(({ ServiceID }) => !ServiceID || ServiceID === Service.ID)
       .map((check) => omit(check, "ServiceName", "ServiceTags", "Type", "Output"));
@@ -66,7 +70,9 @@ function toLiveItems({ node, services, checks }: CatalogNode): LiveItem[] {
 function toRequest({ name, declared, live }: Step): Request {
   const [Node, ServiceID] = splitName(live?.name ?? name);
   if (!declared) return deregister({ Node, ServiceID });
-  return register(declared.value as Json);
+
+  // Consul's own example has both: its Datacenter is not this one, and only Consul Enterprise accepts its Namespace.
+  return register(omit(stripGenerated(declared), "Datacenter"));
 }
 
 /** Registering never removes a check. Checks that another service declares, or someone else put on the node, stay. */

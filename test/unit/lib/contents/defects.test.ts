@@ -1,10 +1,12 @@
 import { deepEqual, doesNotMatch, match, throws } from "assert/strict";
 import { checkDefects } from "../../../../lib/contents/guards";
+import { ambiguousDocuments, brokenDocuments, workingDocuments } from "../../../support/fixtures/spring-documents";
 import { loadStack, StackSettings } from "../../../support/project/contents-project";
 import { Files, writeFiles } from "../../../support/project/files";
 import { useTempDirPerTest } from "../../../support/runner/temp-dir";
 
 const data = "kv/config/orders/data";
+const yamlFile = "kv/config/orders.yml";
 const orders = { name: "orders", preset: "spring", kv: { write: [] } } as const;
 const contentsSecrets = {
   db: "hunter2",
@@ -12,6 +14,7 @@ const contentsSecrets = {
   octal: "0123",
   quote: 'hunter"2',
   pin: "1234",
+  id: "1234567890123456781",
   object: '{"a":1}',
 };
 
@@ -29,21 +32,26 @@ type Case = readonly [path: string, content: Files[string]];
 // The YAML and the properties were compared with Spring Cloud Consul 5.0.4.
 const rejected: readonly (readonly [...Case, RegExp])[] = [
   [data, "a:\n\tb: hunter2\n", /line 2: YAML needs spaces/],
-  [data, "a: 1\nb:\thunter2\n", /line 2: YAML needs spaces/],
-  [data, "a: 1\n\t\nb: 2\n", /line 2: YAML needs spaces/],
+  [yamlFile, "a: 1\nb:\thunter2\n", /line 2: YAML needs spaces/],
+  [yamlFile, "a: 1\n\t\nb: 2\n", /line 2: YAML needs spaces/],
   [data, "a: |\n  x\nb:\n  -\tc\n", /line 4: YAML needs spaces/],
   [`${data}%bytes`, "a:\r\n\tb: 1\r\n", /line 2: YAML needs spaces/],
-  ["kv/config/application,prod/data", "a: 1\na: 2\n", /line 2: invalid YAML \(duplicated/],
+  ["kv/config/application,prod/data", "x:\n  a: 1\n  a: 2\n", /line 3: invalid YAML \(duplicated/],
   ["kv/config/orders.yml", 'a: "hunter2\n', /invalid YAML/],
   [data, "a:\n    b: 1\n  c: 2\n", /line 3: invalid YAML/],
-  [data, "password: *hunter2\n", /invalid YAML \(unidentified alias\)/],
-  [data, "on-profile: !hunter2\n", /invalid YAML \(unknown tag\)/],
+  [yamlFile, "password: *hunter2\n", /invalid YAML \(unidentified alias\)/],
+  [yamlFile, "on-profile: !hunter2\n", /invalid YAML \(unknown tag\)/],
   [data, "a:\n\u3000b: 1\n", /line 2: YAML needs plain spaces/],
-  [data, "version: @project.version@\n", /invalid YAML/],
+  [yamlFile, "version: @project.version@\n", /invalid YAML/],
   [data, "greeting=你好\n", /ISO-8859-1/],
   [data, Buffer.from("a: 1\n", "utf16le"), /UTF-16 without a byte-order mark/],
   ["kv/config/orders/application.yml", "a: 1\n", /Spring ignores this key.* kv\/config\/orders\/data/],
   ["kv/config/orders,prod/application-prod.properties", "a=1\n", /kv\/config\/orders,prod\/data/],
+  ["kv/config/orders/application-prod.yml", "a: 1\n", /to kv\/config\/orders,prod\/data/],
+  ["kv/config/application/bootstrap-eu-1.yml", "a: 1\n", /to kv\/config\/application,eu-1\/data/],
+  ["kv/config/orders,dev/application-prod.yml", "a: 1\n", /to kv\/config\/orders,prod\/data/],
+  ["kv/config/orders,prod/application.yml", "a: 1\n", /to kv\/config\/orders,prod\/data/],
+  ...brokenDocuments.map(({ text }) => [data, text, /YAML|ISO-8859-1/] as const),
   ["kv/config/application/data.yaml", "a: 1\n", /kv\/config\/application\/data/],
   ["kv/a%bytes", "${pulumi-secret:db}", /reference to a secret stays text/],
   ["kv/a%bytes", "a: ${pulumi-secret-json:unset}\r\n", /reference to a secret stays text/],
@@ -72,6 +80,11 @@ const rejected: readonly (readonly [...Case, RegExp])[] = [
 ];
 
 const accepted: readonly Case[] = [
+  ...workingDocuments.map(({ text }) => [data, text] as const),
+  [yamlFile, "1234567890123456781: a\n1234567890123456782: b\n"],
+  [data, "id: ${pulumi-secret:id}\n"],
+  [data, "password: ${pulumi-secret-json:db}\nquery: where\n  a=1\n"],
+  ["kv/config/orders/data-source.yml", "a: 1\n"],
   [data, "a=1\n\tb\t=\t2\nc: x: y\n! 注释\nd=é\n"],
   [data, 'a: b\t# c\td\nscript: |\n  x=你\n  \ty\nc: "x\ty"\n'],
   [data, 'x:\n  a: [\n  1\n]\n  b: "c\nd"#e\n---\nx: ${Y:1}\n'],
@@ -123,6 +136,22 @@ describe("files that Consul stores, but that would not work", () => {
   for (const [path, content] of accepted) {
     it(`accepts ${formatCase(path, content)}`, () => deepEqual(check({ [path]: content }), []));
   }
+
+  for (const { text } of ambiguousDocuments) {
+    it(`only warns about ${JSON.stringify(text)}, which works as properties`, () => {
+      const warnings = check({ [data]: text }).join();
+
+      match(warnings, /line \d: .*, so Spring would not start, unless its format is properties/);
+      doesNotMatch(warnings, /hunter/);
+    });
+  }
+
+  it("warns about a service's Datacenter only if it is not the stack's", () => {
+    const files = { "services/a.json": service({ Datacenter: "dc1" }) };
+
+    match(check(files, { datacenter: "prod" }).join(), /Datacenter: ignored.* prod/);
+    deepEqual(check(files, { datacenter: "dc1" }), []);
+  });
 
   it("only warns about a key that Spring ignores, if no application of the stack has the preset", () => {
     match(check({ "kv/config/orders/application.yml": "a: 1\n" }, {}).join(), /Spring ignores this key/);
