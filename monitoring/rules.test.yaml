@@ -706,3 +706,33 @@ tests:
               summary: "4 running pods are waiting for the Consul readiness gate, so a rollout may be stalled"
               action: "Find them with `kubectl get pods -A -o wide`, and read the message of their condition consul-alicloud/registered"
               runbook_url: docs/runbooks/pods-not-ready.md
+
+  # Consul 2 sets the gauge once an hour, and exports it for the six minutes of consul:telemetryRetention. The series
+  # without a datacenter is its placeholder. Server b has lost leadership, and the CA of dc2 is rotated in the first hour.
+  - name: ConsulAgentCAExpiring outlasts the gaps in its gauge
+    interval: 1m
+    input_series:
+      - series: 'consul_server_isLeader{instance="a", consul_datacenter="dc1"}'
+        values: "1x180"
+      - series: 'consul_mesh_active_root_ca_expiry{instance="a", consul_datacenter="dc1"}'
+        values: "NaN+0x180"
+      - series: 'consul_mesh_active_root_ca_expiry{instance="a", consul_datacenter="dc1", datacenter="dc1"}'
+        values: "4320000x5 stale _x53 4320000x5 stale _x53 4320000x5 stale"
+      - series: 'consul_server_isLeader{instance="b", consul_datacenter="dc1"}'
+        values: "0x180"
+      - series: 'consul_mesh_active_root_ca_expiry{instance="b", consul_datacenter="dc1", datacenter="dc1"}'
+        values: "4320000 stale"
+      - series: 'consul_server_isLeader{instance="c", consul_datacenter="dc2"}'
+        values: "1x180"
+      - series: 'consul_mesh_active_root_ca_expiry{instance="c", consul_datacenter="dc2", datacenter="dc2"}'
+        values: "4320000x5 stale _x53 300000000x5 stale"
+    alert_rule_test:
+      - { eval_time: 59m, alertname: ConsulAgentCAExpiring, exp_alerts: [] }
+      - eval_time: 115m
+        alertname: ConsulAgentCAExpiring
+        exp_alerts:
+          - exp_labels: { consul_datacenter: dc1, datacenter: dc1, instance: a, severity: warning }
+            exp_annotations:
+              summary: "The CA that issues agent certificates expires in 50d 0h 0m 0s"
+              action: "Rotate the root of Consul's built-in CA, as the runbook describes. `consul-alicloud rotate ca` rotates a different CA"
+              runbook_url: docs/runbooks/certificate-expired.md#rotate-the-agents-ca

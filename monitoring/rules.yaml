@@ -109,8 +109,9 @@ groups:
           action: "Run `pulumi up` to renew the certificate and roll it out"
           runbook_url: docs/runbooks/certificate-expired.md
 
+      # Consul 2 exports this gauge for only a few minutes of each hour.
       - alert: ConsulAgentCAExpiring
-        expr: (consul_mesh_active_root_ca_expiry < 60 * 86400) and on (instance) (consul_server_isLeader == 1)
+        expr: (last_over_time(consul_mesh_active_root_ca_expiry[2h]) < 60 * 86400) and on (instance) (consul_server_isLeader == 1)
         for: 1h
         labels: { severity: warning }
         annotations:

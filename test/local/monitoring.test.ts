@@ -37,6 +37,11 @@ const queries = [
   ...panels.flatMap(({ title, targets = [] }) => targets.map(({ expr }) => ({ source: `panel ${title}`, expr }))),
 ];
 
+/** Consul 2 adds labels to these gauges, and keeps one without labels as NaN. */
+function readExpiry(series: ReadonlyMap<string, number>, name: string): number {
+  return [...series].find(([key, value]) => key.split("{")[0] === name && !Number.isNaN(value))?.[1] ?? 0;
+}
+
 describe("alerting rules and dashboard", function () {
   this.timeout(600_000);
   const directory = useTempDir();
@@ -148,15 +153,15 @@ describeInFullRun("metrics of a real cluster", function () {
     await cluster.waitFor("the metrics do not agree with the leader", async () => {
       for (const { name, series } of await scrapeAll("server")) {
         equal(series.get("consul_server_isLeader"), name === leader ? 1 : 0, name);
-        ok((series.get("consul_agent_tls_cert_expiry") ?? 0) > 30 * 86400, name);
+        ok(readExpiry(series, "consul_agent_tls_cert_expiry") > 30 * 86400, name);
         if (name !== leader) continue;
-        ok((series.get("consul_mesh_active_root_ca_expiry") ?? 0) > 60 * 86400);
+        ok(readExpiry(series, "consul_mesh_active_root_ca_expiry") > 60 * 86400);
         deepEqual([series.get("consul_autopilot_healthy"), series.get("consul_autopilot_failure_tolerance")], [1, 1]);
       }
     });
 
     for (const { name, series } of await scrapeAll("agent")) {
-      const secondsLeft = series.get("consul_agent_tls_cert_expiry") ?? 0;
+      const secondsLeft = readExpiry(series, "consul_agent_tls_cert_expiry");
       ok(secondsLeft > 12 * 3600 && secondsLeft <= 72 * 3600, `${name}: ${secondsLeft} s`);
     }
   });
