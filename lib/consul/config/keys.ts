@@ -66,12 +66,13 @@ export const oldestReleaseKeys: KeysByBlock = {
 /** Added between Consul 1.15 and 2.1. */
 const laterKeys: KeysByBlock = {
   "": `default_intention_policy disable_kv_key_validation enable_xds_load_balancing experiments feature_gates
-    global_registry locality raft_logstore raft_prevote_disabled server_rejoin_age_max`,
+    federation_state_anti_entropy_sync_interval global_registry locality raft_logstore raft_prevote_disabled
+    server_rejoin_age_max token_dirs`,
   check: "tcp_use_tls",
   checks: "tcp_use_tls",
   feature_gates: "bootstrap",
   http_config: "idle_timeout read_header_timeout read_timeout write_timeout",
-  limits: "request_limits",
+  limits: "grpc_max_conns_per_client request_limits",
   "limits.request_limits": "mode read_rate write_rate",
   locality: "region zone",
   performance: "enable_xds_load_balancing",

@@ -38,6 +38,15 @@ describe("collectExtraConfigWarnings", () => {
     deepEqual(collectExtraConfigWarnings(config, "server"), []);
   });
 
+  it("is silent about the keys of Consul 2", () => {
+    const config = {
+      token_dirs: "/run/secrets",
+      federation_state_anti_entropy_sync_interval: "5s",
+      limits: { grpc_max_conns_per_client: 200 },
+    };
+    deepEqual(collectExtraConfigWarnings(config, "server"), []);
+  });
+
   it("is silent about what a migration adds", () => {
     const { agents } = getMigrationOverrides({ servers: [], tls: "offer", acl: "none" }, false);
     deepEqual(collectExtraConfigWarnings(agents, "agent"), []);
