@@ -3,7 +3,7 @@
 import { isUtf8 } from "buffer";
 import { retryTransient } from "../consul/api/retry";
 import { ConsulError, isSuccess, isTransient, Request, Response, Send } from "../consul/api/client";
-import { formatKeyPath } from "../consul/api/key-names";
+import { cleanKeyName, formatKeyPath } from "../consul/api/key-names";
 import { WriteResult } from "./change";
 import { isKeyWrite, KeyChange } from "./key-changes";
 
@@ -74,6 +74,11 @@ function fitsTransaction(write: Write): boolean {
   return isUtf8(write.key) && getSize(write) <= transactionLimits.bytes;
 }
 
+/** Consul would take its URL for another key, and write that one. */
+function hasAmbiguousUrl({ key }: Write): boolean {
+  return isUtf8(key) && cleanKeyName(key.toString()) !== key.toString();
+}
+
 async function writeBatch(send: Send, writes: readonly Write[]): Promise<WriteResult> {
   const transactions: Write[][] = [];
   for await (const group of pack(writes.filter(fitsTransaction), transactionLimits)) transactions.push(group);
@@ -98,11 +103,11 @@ async function writeBatch(send: Send, writes: readonly Write[]): Promise<WriteRe
 
 /**
  * A URL takes the largest values, but not every name: Consul rejects unprintable characters in it, and some builds
- * redirect `a//b` even if it is escaped. A transaction takes any name, with up to three quarters of the largest value.
+ * redirect `/a` even if it is escaped. A transaction takes those, with up to three quarters of the largest value.
  */
 async function writeSeparately(send: Send, writes: readonly Write[]): Promise<Map<Write, Response>> {
   const results = await sendEach(send, writes, (write) =>
-    fitsTransaction(write) ? buildTransaction([write]) : buildRequest(write),
+    fitsTransaction(write) || hasAmbiguousUrl(write) ? buildTransaction([write]) : buildRequest(write),
   );
 
   const misrouted = [...results].flatMap(([write, response]) =>

@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { groupBy, mapConcurrently } from "../../../lib/util/collections";
-import { findKeyNameProblem } from "../../../lib/consul/api/key-names";
+import { cleanKeyName, findKeyNameProblem } from "../../../lib/consul/api/key-names";
 import { recommendedVersion } from "../../../lib/consul/versions/releases";
 import { Progress, ProgressCounter } from "../../tools/progress";
 import { ApiReader, nullableList } from "./api-reader";
@@ -90,7 +90,10 @@ export async function findRejectedKeys(api: ApiReader): Promise<Cluster["rejecte
 
   return keys.flatMap((key) => {
     const problem = findKeyNameProblem(key, recommendedVersion);
-    return problem === undefined ? [] : [{ key, problem }];
+    if (problem !== undefined) return [{ key, problem }];
+
+    const cleanName = cleanKeyName(key);
+    return cleanName === key ? [] : [{ key, problem: `is read as ${JSON.stringify(cleanName)}` }];
   });
 }
 

@@ -51,7 +51,7 @@ export function formatKeyWarnings({ owners, invalid }: KeyPlan): string[] {
   if (invalid.count === 0) return lines;
   return [
     ...lines,
-    "Warning: the servers' Consul rejects some key names, unless consul:extraConfig sets disable_kv_key_validation.",
-    ...formatAffected(invalid, "key", "cannot be written"),
+    "Warning: the servers' Consul rejects some key names. From 2.0, a restore cannot write such a key.",
+    ...formatAffected(invalid, "key", "cannot be read by name"),
   ];
 }

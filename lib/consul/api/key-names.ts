@@ -1,6 +1,7 @@
 // KV key names that older clusters can hold and newer releases reject. See "Key names" in
 // docs/contributing/assumptions/consul.md.
 
+import { posix } from "path";
 import { unescape } from "querystring";
 import { isNewer, isSameVersion } from "../versions/releases";
 
@@ -17,9 +18,18 @@ export function findKeyNameProblem(key: string, version: string): string | undef
     return key.includes("..") ? "contains .." : undefined;
   }
 
-  const decoded = unescape(key);
-  if (decoded.startsWith(" ") || decoded.endsWith(" ")) return "starts or ends with a space";
-  return decoded.split("/").includes("..") ? "has a .. segment" : undefined;
+  if (key.startsWith(" ") || key.endsWith(" ")) return "starts or ends with a space";
+  if (key.split("/").includes("..")) return "has a .. segment";
+
+  // Consul does not decode a name that has a malformed escape.
+  const isDecoded = key.includes("%") && !/%(?![0-9a-f]{2})/i.test(key);
+  if (isDecoded && / |\.\./.test(unescape(key))) return "has a percent escape, and a space or .. once it is decoded";
+  return undefined;
+}
+
+/** The key that Consul 1.21.5 and later use if a URL has this name. A transaction uses the name as it is. */
+export function cleanKeyName(key: string): string {
+  return posix.normalize(key);
 }
 
 /** The API path of a key. Slashes and dots are escaped too, or the router would remove empty and relative segments. */

@@ -59,4 +59,17 @@ describe("writeKeys", () => {
     const { failed } = await writeKeys(sendToOldRouter, [toWrite(createKey("/a", 400 << 10))], () => undefined);
     deepEqual(failed, ["/a: Consul, PUT txn: 413 too large"]);
   });
+
+  it("never sends a URL that Consul 1.21.5 and later take for another key", async () => {
+    const paths: string[] = [];
+    const send: Send = (requests) => {
+      paths.push(...requests.map(({ path }) => path));
+      return Promise.resolve(requests.map((request) => ({ request, status: 200, text: "true" })));
+    };
+    const writes = ["a//b", "a/./b", "a/../b", "a/."].map((name) => toWrite(createKey(name, 300 << 10)));
+
+    await writeKeys(send, writes, () => undefined);
+
+    deepEqual(paths, ["txn", "txn", "txn", "txn"]);
+  });
 });

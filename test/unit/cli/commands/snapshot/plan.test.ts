@@ -26,7 +26,10 @@ describe("planKeys", () => {
     };
     const listWarnings = async (...versions: string[]) => formatKeyWarnings(await planKeys(snapshot, scope, versions));
 
-    match((await listWarnings("1.20.1", "1.22.0")).join(), /1 key cannot be written: "a\/\.\.\/b" has a \.\. segment$/);
+    match(
+      (await listWarnings("1.20.1", "1.22.0")).join(),
+      /1 key cannot be read by name: "a\/\.\.\/b" has a \.\. segment$/,
+    );
     deepEqual(await listWarnings("1.20.1"), []);
   });
 });

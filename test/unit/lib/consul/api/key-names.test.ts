@@ -3,8 +3,9 @@ import { findKeyNameProblem } from "../../../../../lib/consul/api/key-names";
 
 describe("findKeyNameProblem", () => {
   const ordinary = ["config/app,prod/data", "folder/", "a.b-c_d"];
-  const unusual = ["acme - hostname", "foo/baz%2Fqux", "con..fig", "100%", "配置"];
-  const invalid = ["/data/dev", " a", "a ", "a/../b", "..", "..%2F..%2Fetc", "%2e%2e/a"];
+  const unusual = ["acme - hostname", "foo/baz%2Fqux", "con..fig", "100%", "配置", "50% of%20it", "%ff"];
+  const escaped = ["..%2F..%2Fetc", "%2e%2e/a", "files/My%20Report", "a b%2F", "con..fig%41", "%ff%20x"];
+  const invalid = ["/data/dev", " a", "a ", "a/../b", "..", ...escaped];
 
   const listRejected = (version: string) =>
     [...ordinary, ...unusual, ...invalid].filter((key) => findKeyNameProblem(key, version) !== undefined);
@@ -17,7 +18,7 @@ describe("findKeyNameProblem", () => {
     deepEqual(listRejected("1.21.5"), [...unusual, ...invalid]);
   });
 
-  it("rejects a leading slash, outer spaces and path traversal in later versions", () => {
+  it("rejects a leading slash, outer spaces, path traversal and some escapes in later versions", () => {
     for (const version of ["1.22.5", "1.22.5+ent", "2.1.0"]) deepEqual(listRejected(version), invalid);
   });
 });
