@@ -32,19 +32,24 @@ describe("the permissions of an entry, on a real server", function () {
   const cluster = useCluster({ servers: 1, agents: 1 });
   let policyCount = 0;
 
-  async function createToken(policies: readonly string[]): Promise<string> {
+  async function createToken(policies: readonly string[], identity?: string): Promise<string> {
     const api = cluster.api("server-1");
     const create = (Rules: string) => api.put<{ ID: string }>("acl/policy", { Name: `test-${policyCount++}`, Rules });
     const Policies = (await Promise.all(policies.map(create))).map(({ ID }) => ({ ID }));
-    return (await api.put<{ SecretID: string }>("acl/token", { Policies })).SecretID;
+    const ServiceIdentities = identity === undefined ? [] : [{ ServiceName: identity }];
+    return (await api.put<{ SecretID: string }>("acl/token", { Policies, ServiceIdentities })).SecretID;
   }
 
   /** @param requests such as `write key config/orders/data` @returns those that Consul allows */
-  async function filterAllowed(policies: readonly string[], requests: readonly string[]): Promise<string[]> {
+  async function filterAllowed(
+    policies: readonly string[],
+    requests: readonly string[],
+    identity?: string,
+  ): Promise<string[]> {
     const checks = requests
       .map((request) => request.split(" "))
       .map(([Access, Resource, Segment]) => ({ Access, Resource, Segment }));
-    const api = cluster.api("server-1", await createToken(policies));
+    const api = cluster.api("server-1", await createToken(policies, identity));
     const decisions = await api.request<{ Allow: boolean }[]>("POST", "internal/acl/authorize", JSON.stringify(checks));
     return requests.filter((_, index) => decisions[index]?.Allow);
   }
@@ -180,6 +185,51 @@ describe("the permissions of an entry, on a real server", function () {
     const requests = ["write key config/web.yml", "write key config/application.yml"];
 
     deepEqual(await filterAllowed(policies, requests), ["write key config/web.yml"]);
+  });
+
+  it("stay for a token whose login preceded the namespace's entry", async () => {
+    const billing = { namespace: "pay", serviceAccounts: ["billing"], preset: "spring", kv: { read: ["state/pay/"] } };
+    const requests = ["config/billing/data", "config/billing.yml", "state/pay/a"].map((key) => `read key ${key}`);
+
+    for (const entry of [
+      { kv: { write: ["config/billing/"] } },
+      { kv: { write: ["config/", "state/"] } },
+      { policy: 'key_prefix "" { policy = "list" }' },
+    ]) {
+      const [ownPolicy = ""] = buildLoginPolicies([billing, { namespace: "pay", ...entry }]);
+      deepEqual(await filterAllowed([ownPolicy], requests), requests);
+    }
+  });
+
+  describe("of an account whose policy writes intentions", () => {
+    const policy = 'service_prefix "" { policy = "read" intentions = "write" }';
+    const operator = { namespace: "shop", serviceAccounts: ["operator"], services: ["sync"], policy };
+
+    it("cover the services of the namespace's entry, whose own policy gains nothing", async () => {
+      const policies = buildLoginPolicies([
+        { namespace: "shop", preset: "spring", services: ["web", "cart-*"] },
+        operator,
+      ]);
+      const requests = ["web", "web-management", "cart-api"].map((service) => `write intention ${service}`);
+      const [namespacePolicy = ""] = policies;
+
+      deepEqual(await filterAllowed(policies, requests), requests);
+      deepEqual(await filterAllowed(policies.toReversed(), requests), requests);
+      deepEqual(await filterAllowed([namespacePolicy], requests), []);
+    });
+
+    it("cover the service identity that the namespace's entry gives it", async () => {
+      const policies = buildLoginPolicies([{ namespace: "shop" }, operator]);
+      const requests = ["write intention operator", "write intention operator-sidecar-proxy"];
+
+      deepEqual(await filterAllowed(policies, requests, "operator"), requests);
+    });
+
+    it("do not include a reserved service of the account's name", async () => {
+      const policies = buildLoginPolicies([{ namespace: "shop" }, { ...operator, serviceAccounts: ["consul"] }]);
+
+      deepEqual(await filterAllowed(policies, ["write service consul"]), []);
+    });
   });
 
   // Each of these is meant to allow reading config/a.

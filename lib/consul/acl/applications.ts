@@ -14,6 +14,11 @@ export interface AppPermissions {
   readonly preset?: "spring" | undefined;
 }
 
+interface SharedPermissions extends AppPermissions {
+  /** The services that a service identity lets the same tokens register. */
+  readonly identityServices: readonly string[];
+}
+
 /** An ACL policy and the tokens that are linked to it. */
 export interface Grant {
   readonly name: string;
@@ -52,9 +57,9 @@ export function listWritableServices(permissions: Pick<AppPermissions, "services
 
 /**
  * In Consul, the most specific rule wins. So each rule here keeps the access that a shorter prefix would have given.
- * @param shared the permissions of another policy that the same tokens have
+ * @param shared the permissions of another policy that the same tokens have, unless they were created before it
  */
-export function buildAppRules(permissions: AppPermissions, shared?: AppPermissions): string[] {
+export function buildAppRules(permissions: AppPermissions, shared?: SharedPermissions): string[] {
   const { kv, policy } = permissions;
   const all = shared === undefined ? [permissions] : [permissions, shared];
   const granted = all.flatMap((holder): Rule[] => [
@@ -67,23 +72,29 @@ export function buildAppRules(permissions: AppPermissions, shared?: AppPermissio
     return access === "write" || access === "list" ? access : "read";
   }
 
-  function formatServiceRule(service: string): string {
+  function writesIntentions(service: string): boolean {
     const resource = service.endsWith("*") ? "service_prefix" : "service";
-    const intentions = findLevel(granted, { resource, name: service.replace(/\*$/, "") }, "intentions");
-    return formatServiceWriteRule(service, intentions === "write");
+    return findLevel(granted, { resource, name: service.replace(/\*$/, "") }, "intentions") === "write";
   }
 
   const formatKeyRule = (path: ReadPath): string =>
     `${path.resource} "${path.name}" { policy = "${getKeyAccess(path)}" }`;
   const isReadOnly = (path: ReadPath): boolean => getKeyAccess(path) === "read";
 
+  // The other policy's rules stay, so they have to be outranked.
+  const sharedServices = shared ? [...listWritableServices(shared), ...shared.identityServices] : [];
+  const sharedPaths = shared ? listReadPaths(shared) : [];
+
+  const services = appendMissing(listWritableServices(permissions), sharedServices.filter(writesIntentions));
+  // A token without the other policy needs a rule for each path, even if that policy covers it.
+  const ownPaths = listReadPaths(permissions).filter((path) => shared !== undefined || isReadOnly(path));
+  const paths = [...ownPaths, ...sharedPaths.filter((path) => !isReadOnly(path))];
+
   return [
-    ...listWritableServices(permissions).map(formatServiceRule),
+    ...services.map((service) => formatServiceWriteRule(service, writesIntentions(service))),
     'service_prefix "" { policy = "read" }',
     'node_prefix "" { policy = "read" }',
-    ...listReadPaths(permissions).filter(isReadOnly).map(formatKeyRule),
-    // The other policy's read rules stay, so they have to be outranked.
-    ...(shared ? listReadPaths(shared).filter((path) => !isReadOnly(path)) : []).map(formatKeyRule),
+    ...new Set(paths.map(formatKeyRule)),
     ...kv.write.map((prefix) => `key_prefix "${prefix}" { policy = "write" }`),
     ...(policy === undefined ? [] : [formatPolicy(policy)]),
   ];

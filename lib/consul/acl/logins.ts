@@ -65,12 +65,15 @@ function buildLoginBindings(stackName: StackName, login: Login, namespaceEntry: 
   const inNamespace = `serviceaccount.namespace=="${namespace}"`;
 
   if (serviceAccounts.length > 0) {
-    const shared = namespaceEntry && { ...namespaceEntry, services: namespaceEntry.services ?? [] };
-
     return serviceAccounts.flatMap((account) => {
       // Kubernetes names cannot contain an underscore, so this name is unique.
       const name = `${namespace}_${account}`;
       const selector = `${inNamespace} and serviceaccount.name=="${account}"`;
+      const shared = namespaceEntry && {
+        ...namespaceEntry,
+        services: namespaceEntry.services ?? [],
+        identityServices: listIdentityServices(namespaceEntry, account),
+      };
       const rules = buildAppRules({ ...login, services: services ?? [account] }, shared);
       return buildPolicyBinding(stackName, name, selector, rules);
     });
@@ -90,6 +93,12 @@ function buildLoginBindings(stackName: StackName, login: Login, namespaceEntry: 
   });
 
   return [...namespaceBinding, serviceIdentityRule];
+}
+
+/** What an account can register with the service identity that its namespace's entry gives it. */
+function listIdentityServices(namespaceEntry: Login, account: string): string[] {
+  const hasIdentity = namespaceEntry.services === undefined && !reservedServices.includes(account);
+  return hasIdentity ? [account, `${account}-sidecar-proxy`] : [];
 }
 
 /** Returns a policy and the binding rule that grants it to the service accounts that match `selector`. */

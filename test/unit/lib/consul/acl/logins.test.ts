@@ -92,6 +92,25 @@ describe("buildLoginObjects", () => {
       ['serviceaccount.namespace=="pay" and serviceaccount.name=="billing"'],
     );
   });
+
+  describe("with entries for an account and for its namespace", () => {
+    const billing = { namespace: "pay", serviceAccounts: ["billing"], kv: { read: ["config/billing/"], write: [] } };
+    const pay = { namespace: "pay", serviceAccounts: [], kv: { read: [], write: ["config/"] } };
+
+    it("keeps the account's paths in its own policy, which is all that an earlier login has", () => {
+      match(buildObjects(billing, pay)[0]?.Rules ?? "", /^key_prefix "config\/billing\/" /m);
+    });
+
+    it("lets the account write the intentions of the namespace's services, if its policy covers them", () => {
+      const policy = 'service_prefix "web" { policy = "read", intentions = "write" }';
+      const [{ Rules = "" } = {}] = buildObjects({ ...billing, policy }, { ...pay, services: ["web", "shop"] });
+
+      deepEqual(Rules.match(/^service .*/gm), [
+        'service "billing" { policy = "write" }',
+        'service "web" { policy = "write", intentions = "write" }',
+      ]);
+    });
+  });
 });
 
 const prodSettings = {
