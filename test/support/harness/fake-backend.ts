@@ -1,0 +1,25 @@
+import { writeFileSync } from "fs";
+import { join } from "path";
+import type { StoredResource } from "../../../lib/update/cluster-state";
+import { useTempDirPerTest } from "../runner/temp-dir";
+
+/** Puts a `pulumi` on PATH that lists and exports stacks. @returns a function that sets their states, by stack name */
+export function useFakeBackend(): (states: Readonly<Record<string, readonly StoredResource[]>>) => void {
+  const directory = useTempDirPerTest();
+  let path: string | undefined;
+
+  beforeEach(() => {
+    const script = `#!/bin/sh\ncd '${directory}' && if [ "$2" = ls ]; then cat list; else cat "$4.json"; fi\n`;
+    writeFileSync(join(directory, "pulumi"), script, { mode: 0o755 });
+    path = process.env.PATH;
+    process.env.PATH = `${directory}:${path}`;
+  });
+  afterEach(() => (process.env.PATH = path));
+
+  return (states) => {
+    writeFileSync(join(directory, "list"), JSON.stringify(Object.keys(states).map((name) => ({ name }))));
+    for (const [name, resources] of Object.entries(states)) {
+      writeFileSync(join(directory, `${name}.json`), JSON.stringify({ deployment: { resources } }));
+    }
+  };
+}
