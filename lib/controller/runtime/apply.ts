@@ -1,9 +1,9 @@
 // Carries out an action. The pods that it was planned from may be outdated, because a watch can lag or break without
-// notice, so each change is first confirmed with the API server.
+// notice, so each change is first confirmed with the API server. The exception is a fallback check, which is for its outage.
 
 import type { Action, InstanceAction } from "./action";
 import type { Agents } from "./agents";
-import { buildPortFields, canRemoveUnconfirmed, findPortCheck } from "./checks";
+import { buildPortFields, canRemoveUnconfirmed, findPortCheck, isFallbackCheck } from "./checks";
 import { catalogErrorPrefix, ControllerConfig, listNamespaceServices, matchesService } from "./config";
 import type { Kubernetes } from "./kubernetes";
 import { canOwn, mayBecomeOwner } from "./match";
@@ -89,7 +89,7 @@ async function confirm(clients: Clients, node: NodeAddress, action: InstanceActi
   const { instance } = action.match;
 
   if (action.type === "remove-check") {
-    if (action.isNeededByCallers) return true;
+    if (action.isNeededByCallers || isFallbackCheck(action.checkId)) return true;
 
     return isOwnerCurrent(clients, node, action).catch((error: unknown) => {
       if (canRemoveUnconfirmed(instance, action.checkId)) return true;
@@ -98,9 +98,10 @@ async function confirm(clients: Clients, node: NodeAddress, action: InstanceActi
   }
 
   const substitute = action.type === "add-check" ? action.substitute : undefined;
+  const isFallback = action.type === "add-check" && isFallbackCheck(action.check.id);
   const [isSameSubstitute, isSameOwner] = await Promise.all([
     substitute === undefined || isCurrent(clients, substitute),
-    isOwnerCurrent(clients, node, action),
+    isFallback || isOwnerCurrent(clients, node, action),
   ]);
   if (!isSameSubstitute || !isSameOwner) return false;
 

@@ -38,6 +38,10 @@ export function isPortCheck(checkId: string): boolean {
   return checkId.startsWith(`${checkPrefix}port:`);
 }
 
+export function isFallbackCheck(checkId: string): boolean {
+  return checkId.startsWith(`${checkPrefix}fallback:`);
+}
+
 export function isReadinessCheck(checkId: string): boolean {
   return checkId.startsWith(`${checkPrefix}readiness:`);
 }
@@ -60,6 +64,18 @@ export function buildPortCheck(instance: Instance, pod: Pod | undefined, isCerta
     notes: `It passes when port ${instance.port} accepts connections.`,
     isPassing: !isCertain,
     fields: buildPortFields(instance),
+  };
+}
+
+/** The port check for a pod that cannot be watched. It has its own ID, so that it is never taken for a reported crash. */
+export function buildFallbackCheck(instance: Instance, pod: Pod): Check {
+  return {
+    id: `${checkPrefix}fallback:${pod.uid}:${instance.id}`,
+    name: `Port ${instance.port} of pod ${describePod(pod)} accepts connections`,
+    notes: "It is removed when the controller can watch the pod again.",
+    isPassing: true,
+    // A closed port refuses at once. A slow one may only be overloaded.
+    fields: { ...buildPortFields(instance), Timeout: "30s" },
   };
 }
 

@@ -3,6 +3,7 @@
 import type { Catalog } from "./catalog";
 import { isHidden } from "./checks";
 import { catalogErrorPrefix, ControllerStatus, listNamespaceServices, ServicePatterns } from "./config";
+import { FallbackChecks } from "./fallback-checks";
 import { isWaitingAtGate } from "./gate";
 import { isStopping, isUnready, Match } from "./match";
 import type { Gauges } from "./metrics";
@@ -18,11 +19,13 @@ export class Controller {
   private readonly catalogs: Observer<Catalog>;
   private readonly agents: Observer<boolean>;
   private readonly surroundings: Surroundings;
+  private readonly fallbackChecks: FallbackChecks;
   private hasReadAllNodes = false;
 
   constructor(private readonly environment: Environment & Pick<Surroundings, "isWatching">) {
     const { config, agents, onChange, isWatching } = environment;
     this.services = config.namespaces.flatMap(listNamespaceServices);
+    this.fallbackChecks = new FallbackChecks(isWatching);
 
     // A blocking query would not notice in time that its own agent's node has failed.
     this.catalogs = new Observer({ query: (service) => this.lookUp(service), pauseMs: 1000, onChange });
@@ -66,7 +69,11 @@ export class Controller {
     // How many instances may be hidden depends on all nodes.
     const nodes = [...this.nodes.values()];
     this.hasReadAllNodes ||= nodes.length > 0 && nodes.every(({ hasBeenRead }) => hasBeenRead);
-    const plans = this.hasReadAllNodes ? planActions(nodes, this.surroundings, now) : [];
+    const fallbackChecks = this.fallbackChecks.select(
+      nodes.flatMap(({ matches }) => matches),
+      now,
+    );
+    const plans = this.hasReadAllNodes ? planActions(nodes, this.surroundings, fallbackChecks, now) : [];
     this.catalogs.stopUnused();
     this.agents.stopUnused();
 

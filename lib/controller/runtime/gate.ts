@@ -3,11 +3,9 @@
 import type { GateAction, InstanceAction } from "./action";
 import { hasPassed } from "./checks";
 import { matchesService } from "./config";
+import { heartbeatMs } from "./instance";
 import type { Match } from "./match";
 import { isRunning, Pod } from "./pod";
-
-/** Spring's default TTL. The agent does not report a check's own. */
-const heartbeatMs = 30_000;
 
 export function isWaitingAtGate({ gate, phase }: Pod): boolean {
   return phase === "live" && (gate === "unset" || gate === "closed");

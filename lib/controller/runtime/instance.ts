@@ -3,6 +3,9 @@
 /** Starts the ID of every check that the controller adds. */
 export const checkPrefix = "pod:";
 
+/** Spring's default TTL. The agent does not report a check's own. */
+export const heartbeatMs = 30_000;
+
 export interface AddedCheck {
   readonly id: string;
   readonly isPassing: boolean;

@@ -115,16 +115,20 @@ export function mayBecomeOwner(pod: Pod, instance: Instance): boolean {
   return pod.ip === "" && matchesService(pod.services, instance.service);
 }
 
-export function matchContainers(pod: Pod, instance: Endpoint): Pick<Match, "containers" | "isTcp"> {
+/** Where the pod's containers declare or probe the instance's port. */
+export function listInstancePorts({ pod, instance }: { pod: Pod | undefined; instance: Endpoint }): Port[] {
   const isInstancePort = ({ port, hostPort }: Port): boolean =>
-    (instance.address === pod.hostIp ? hostPort : port) === instance.port;
+    (instance.address === pod?.hostIp ? hostPort : port) === instance.port;
+  return pod?.containers.flatMap(({ ports }) => ports.filter(isInstancePort)) ?? [];
+}
 
-  const byPort = pod.containers.filter(({ ports }) => ports.some(isInstancePort));
+export function matchContainers(pod: Pod, instance: Endpoint): Pick<Match, "containers" | "isTcp"> {
+  const ports = listInstancePorts({ pod, instance });
+  const byPort = pod.containers.filter((container) => container.ports.some((port) => ports.includes(port)));
   const byToken = pod.containers.filter(({ tokens }) => matchesService(tokens.flat(), instance.service));
   const byBoth = byPort.filter((container) => byToken.includes(container));
   const containers = [byBoth, byPort, byToken].find(({ length }) => length > 0) ?? pod.containers;
 
-  const ports = byPort.flatMap((container) => container.ports.filter(isInstancePort));
   const isTcp = ports.length > 0 ? ports.some((port) => port.isTcp) : instance.port !== 0;
   return { containers, isTcp };
 }

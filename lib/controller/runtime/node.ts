@@ -3,7 +3,7 @@
 import { Action, describeAction, hidesAtOnce } from "./action";
 import { applyAction, CatalogError, Clients, createLeaderCheck } from "./apply";
 import { CheckHistory } from "./check-history";
-import { findCheck, isReadinessCheck } from "./checks";
+import { findCheck, isFallbackCheck, isReadinessCheck } from "./checks";
 import { matchesService, ServicePatterns } from "./config";
 import { isWaitingAtGate } from "./gate";
 import type { Instance } from "./instance";
@@ -255,5 +255,5 @@ function isCleanup(action: Action): boolean {
 
 /** A client that registers again can drop the checks of its instance. */
 function isUrgent(action: Action): boolean {
-  return action.type === "add-check" && !isReadinessCheck(action.check.id);
+  return action.type === "add-check" && !isReadinessCheck(action.check.id) && !isFallbackCheck(action.check.id);
 }

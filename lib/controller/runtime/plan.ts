@@ -22,14 +22,24 @@ export interface NodeView {
   readonly readError?: string | undefined;
 }
 
-/** @returns the actions for each of `nodes`, in the order in which to apply them */
-export function planActions(nodes: readonly NodeView[], surroundings: Surroundings, now: number): Action[][] {
+/**
+ * @param fallbackChecks from fallback-checks.ts
+ * @returns the actions for each of `nodes`, in the order in which to apply them
+ */
+export function planActions(
+  nodes: readonly NodeView[],
+  surroundings: Surroundings,
+  fallbackChecks: ReadonlyMap<Match, Check>,
+  now: number,
+): Action[][] {
   const allMatches = nodes.flatMap(({ matches }) => matches);
   const opinions = judgeOpinions(allMatches, surroundings, now);
 
   return nodes.map((node) => {
     const matches = node.readError === undefined ? node.matches : [];
-    const changes = matches.flatMap((match) => planInstance(match, opinions.get(match), now));
+    const changes = matches.flatMap((match) =>
+      planInstance(match, opinions.get(match), fallbackChecks.get(match), now),
+    );
     const gates = node.pods.flatMap((pod) => planGate(pod, matches, changes, now));
 
     // Hiding is urgent, and an instance must not be visible between one check and the next.
@@ -38,10 +48,15 @@ export function planActions(nodes: readonly NodeView[], surroundings: Surroundin
   });
 }
 
-function planInstance(match: Match, opinion: Opinion | undefined, now: number): InstanceAction[] {
+function planInstance(
+  match: Match,
+  opinion: Opinion | undefined,
+  fallback: Check | undefined,
+  now: number,
+): InstanceAction[] {
   if (isGone(match)) return [{ type: "deregister", match }];
 
-  const facts = listChecksForFacts(match, now);
+  const facts = [...listChecksForFacts(match, now), ...(fallback ? [fallback] : [])];
   const wanted = opinion && opinion.verdict !== "show" ? [...facts, opinion.check] : facts;
   const obsolete = match.instance.addedChecks.filter((added) => !wanted.some(({ id }) => id === added.id));
   const heartbeat = findExpiredHeartbeat(match);

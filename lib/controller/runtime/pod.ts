@@ -10,6 +10,8 @@ export interface Port {
   readonly port: number;
   readonly hostPort?: number | undefined;
   readonly isTcp: boolean;
+  /** Whether the readiness or liveness probe connects to it. */
+  readonly isProbed: boolean;
 }
 
 export interface Container {
@@ -160,16 +162,18 @@ function getGate(pod: PodObject): Pod["gate"] {
 }
 
 function listPorts(container: ContainerObject): Port[] {
+  const probed = [container.readinessProbe, container.livenessProbe].flatMap(
+    (probe) => resolveProbePort(container, probe) ?? [],
+  );
   const declared = (container.ports ?? []).map(({ containerPort, hostPort, protocol = "TCP" }) => ({
     port: containerPort,
     hostPort,
     isTcp: protocol === "TCP",
+    isProbed: protocol === "TCP" && probed.includes(containerPort),
   }));
-  const probed = [container.readinessProbe, container.livenessProbe]
-    .flatMap((probe) => resolveProbePort(container, probe) ?? [])
-    .filter((port) => !declared.some((other) => other.port === port && other.isTcp));
+  const undeclared = probed.filter((port) => !declared.some((other) => other.port === port && other.isTcp));
 
-  return [...declared, ...[...new Set(probed)].map((port) => ({ port, isTcp: true }))];
+  return [...declared, ...[...new Set(undeclared)].map((port) => ({ port, isTcp: true, isProbed: true }))];
 }
 
 /** The names of the Secrets that those containers read. */

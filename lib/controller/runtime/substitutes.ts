@@ -46,7 +46,11 @@ export function findEntry({ instance, pod }: Match, { observeCatalog }: Surround
 }
 
 /** Tags can mark a role, such as `primary`. But clients also put the version, the process ID or the time there. */
-function canReplace({ instance, pod, hasBeenReady }: Match, otherTags: readonly string[], otherPod?: Pod): boolean {
+export function canReplace(
+  { instance, pod, hasBeenReady }: Match,
+  otherTags: readonly string[],
+  otherPod?: Pod,
+): boolean {
   const isSameWorkload = pod?.statelessWorkload !== undefined && pod.statelessWorkload === otherPod?.statelessWorkload;
   return isSameWorkload || !hasBeenReady || instance.tags.every((tag) => otherTags.includes(tag));
 }

@@ -13,7 +13,7 @@ export interface RolloutResult {
   consistentReads: number;
 }
 
-const shape: Shape = {
+export const plainShape: Shape = {
   name: "orders",
   services: ["orders"],
   tags: [],
@@ -34,7 +34,7 @@ const shape: Shape = {
 /** A Deployment replaces a quarter of its pods at a time. */
 const waves = 4;
 
-async function wait(world: World, durationMs: number): Promise<void> {
+export async function wait(world: World, durationMs: number): Promise<void> {
   for (let elapsedMs = 0; elapsedMs < durationMs; elapsedMs += stepMs) await world.step();
 }
 
@@ -48,7 +48,7 @@ export async function runRollout(program: Program, podsPerNode: number, pauseMs:
   function replace(pod: Pod): void {
     deletedAt.set(pod.ip, clock.now);
     cluster.deletePod(pod);
-    cluster.createPod(`${pod.name}-next`, shape, 2, pod.node);
+    cluster.createPod(`${pod.name}-next`, plainShape, 2, pod.node);
   }
 
   function recordHidden(): void {
@@ -64,7 +64,7 @@ export async function runRollout(program: Program, podsPerNode: number, pauseMs:
 
   const pods = Array.from({ length: podsPerNode }, () => cluster.nodes)
     .flat()
-    .map((node, i) => cluster.createPod(`orders-${i}`, shape, 1, node));
+    .map((node, i) => cluster.createPod(`orders-${i}`, plainShape, 1, node));
   await wait(world, 10_000);
 
   ours.servers.listeners.add(recordHidden);

@@ -68,6 +68,19 @@ describe("the controller's confirmation of an action", () => {
     assert.deepEqual(await apply(deregister, [], { ...instance, address: "10.1.0.2" }), []);
   });
 
+  it("without the API server, adds no check but the fallback check", async () => {
+    const add = (id: string, onAgent?: Instance) =>
+      apply(
+        { type: "add-check", match, check: { id, name: "", notes: "", isPassing: true, fields: {} } },
+        undefined,
+        onAgent,
+      );
+
+    assert.deepEqual(await add("pod:fallback:uid:orders"), ["add"]);
+    assert.deepEqual(await add("pod:fallback:uid:orders", { ...instance, address: "10.1.0.2" }), []);
+    await assert.rejects(add(portCheckId), /refused/);
+  });
+
   it("without the API server, removes any check but that of the instance's port", async () => {
     const remove = (checkId: string) =>
       apply({ type: "remove-check", match, checkId, isNeededByCallers: false }, undefined);

@@ -1,6 +1,8 @@
 // CONTROLLER_SEEDS=7 or 1-50 selects timelines. CONTROLLER_CHECKOUT judges the controller in another directory.
 import assert from "assert/strict";
 import { drainBaseline } from "../../../../support/controller/checkout";
+import { startApiOutage } from "../../../../support/controller/model/api-outage";
+import { isControllerCheck } from "../../../../support/controller/model/consul/sweep";
 import { buildProgram, Program } from "../../../../support/controller/model/controller/program";
 import { applicationEvents, platformEvents } from "../../../../support/controller/model/events";
 import { limits } from "../../../../support/controller/model/judge/limits";
@@ -111,6 +113,58 @@ describe("the controller, against a twin without it", function () {
       for (const rule of rules) assert.ok(broken.includes(rule), `not reported: ${rule}`);
     });
   }
+});
+
+describe("the controller, while the API server is down", () => {
+  const start = () => startApiOutage(buildProgram(CONTROLLER_CHECKOUT));
+
+  it("hides a crashed container within 1.5 s each time, and leaves no check behind", async () => {
+    const { world, application, measureListedMs } = await start();
+    assert.equal(await measureListedMs(5000), 5000);
+
+    for (const downMs of [10_000, 60_000, 10_000]) {
+      application.exit(downMs);
+      assert.ok((await measureListedMs(downMs)) <= 1500);
+      assert.ok((await measureListedMs(10_000)) >= 8000);
+    }
+
+    world.cluster.api.isUp = true;
+    assert.equal(await measureListedMs(10_000), 10_000);
+    const checks = world.ours.servers.getHealth("orders").flatMap(({ Checks }) => Checks);
+    assert.deepEqual(checks.filter(isControllerCheck), []);
+  });
+
+  it("writes nothing during a brief restart", async () => {
+    const { world, measureListedMs } = await start();
+    const writes: string[] = [];
+    world.onRequest = ({ method, path }) => void (method === "PUT" && writes.push(path));
+
+    await measureListedMs(2000);
+    world.cluster.api.isUp = true;
+    await measureListedMs(10_000);
+    assert.deepEqual(writes, []);
+  });
+
+  it("shows an instance again whose heartbeats continue although its port is closed", async () => {
+    const { application, measureListedMs } = await start();
+    await measureListedMs(5000);
+
+    application.pod.respond = () => "failure";
+    await measureListedMs(34_000);
+    assert.equal(await measureListedMs(60_000), 60_000);
+  });
+
+  it("is not needed for a crashed instance to return", async () => {
+    const { world, application, measureListedMs } = await start();
+    await measureListedMs(5000);
+    application.exit(10_000);
+    await measureListedMs(2000);
+
+    for (const replica of world.controller.replicas) replica.requestsLeft = 0;
+    await measureListedMs(10_000);
+    assert.ok(world.controller.replicas.every(({ isAlive }) => !isAlive));
+    assert.equal(await measureListedMs(10_000), 10_000);
+  });
 });
 
 describe("the controller, in a simulated rollout", () => {

@@ -66,7 +66,7 @@ function planNode(node: NodeView, changes: Partial<Surroundings> = {}): string[]
     isOwnNode: (ip) => ip === hostIp,
     ...changes,
   };
-  return planActions([node], surroundings, now).flat().map(describeAction);
+  return planActions([node], surroundings, new Map(), now).flat().map(describeAction);
 }
 
 function plan(...args: Parameters<typeof view>): string[] {
