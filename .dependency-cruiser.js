@@ -28,6 +28,9 @@ const layerRules = layers.slice(1).map(({ name, path }, index) => ({
   to: { path: layers.slice(0, index + 1).map((layer) => layer.path) },
 }));
 
+/** What lib/controller/files.ts puts in the controller's ConfigMap. */
+const controllerFiles = "^lib/(controller/runtime/|consul/service-patterns\\.ts$)";
+
 const escapeRegExp = (text) => text.replace(/[.*+?^${}()|[\]\\]/g, "\\$&");
 
 module.exports = {
@@ -62,8 +65,8 @@ module.exports = {
     {
       name: "controller-is-self-contained",
       severity: "error",
-      from: { path: "^lib/controller/runtime/" },
-      to: { pathNot: "^lib/controller/runtime/", dependencyTypesNot: ["core"] },
+      from: { path: controllerFiles },
+      to: { pathNot: controllerFiles, dependencyTypesNot: ["core"] },
     },
     {
       name: "no-pulumi-in-lib",

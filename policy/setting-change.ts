@@ -4,7 +4,7 @@
 import { isDeepStrictEqual } from "util";
 import { ConfigEntry, isConfigTree, listConfigEntries } from "../lib/consul/config/tree";
 import { isNewer } from "../lib/consul/versions/releases";
-import { matchesService } from "../lib/controller/runtime/config";
+import { matchesService } from "../lib/consul/service-patterns";
 import { cidrContains } from "../lib/util/ip";
 import { parseDuration } from "../settings/values";
 import { asArray } from "./resources";

@@ -2,7 +2,7 @@
 
 import { listAppServices, listWritableServices } from "../lib/consul/acl/applications";
 import { normalizeSpringServiceName } from "../lib/consul/acl/presets";
-import { matchesService } from "../lib/controller/runtime/config";
+import { matchesService } from "../lib/consul/service-patterns";
 import { groupBy } from "../lib/util/collections";
 import type { Settings } from "./schema";
 

@@ -1,6 +1,6 @@
 // The entries of the deployment record that say who may register which service, and who may log in.
 import { listAppServices } from "../lib/consul/acl/applications";
-import { matchesService } from "../lib/controller/runtime/config";
+import { matchesService } from "../lib/consul/service-patterns";
 import type { Settings } from "./schema";
 
 interface Holder {

@@ -19,6 +19,7 @@ const assets = [
   "cli/commands/mirror/hashicorp.asc",
   "cli/tools/consul",
   "cli/tools/crane",
+  "lib/consul/service-patterns.ts",
   "lib/controller/runtime",
   "lib/node-cache/nginx",
 ];

@@ -1,6 +1,7 @@
 // Finds the pods whose readiness gate would never open, before they have one.
 import { canOwn, Endpoint } from "../controller/runtime/match";
-import { matchesService, NamespaceConfig } from "../controller/runtime/config";
+import { matchesService } from "../consul/service-patterns";
+import { NamespaceConfig } from "../controller/runtime/config";
 import { summarizePod } from "../controller/runtime/pod";
 import type { PodObject } from "../controller/runtime/pod-object";
 import { getStatelessWorkload } from "../controller/runtime/workload";

@@ -1,7 +1,7 @@
 // The controller's program and configuration, as the files of its ConfigMap.
 
 import { readdirSync } from "fs";
-import { join } from "path";
+import { basename, join } from "path";
 import { readProgramFile } from "../util/program-file";
 import { stableJson } from "../util/stable-json";
 import type { ControllerConfig } from "./runtime/config";
@@ -10,6 +10,9 @@ import type { ControllerConfig } from "./runtime/config";
 export const controllerName = "consul-controller";
 /** Node's long-term support line. */
 export const defaultControllerImage = "docker.io/library/node:24.21.0-alpine";
+
+/** The one file outside runtime/ that the controller imports, relative to that folder. */
+const sharedModule = "../../consul/service-patterns";
 
 let program: Readonly<Record<string, string>> | undefined;
 
@@ -26,11 +29,12 @@ function compileProgram(): Record<string, string> {
   const compile = (name: string): [string, string] => {
     const source = readProgramFile(directory, name);
     const { code } = transform(source, { transforms: ["typescript", "imports"], disableESTransforms: true });
-    return [name.replace(/\.ts$/, ".js"), code];
+    // A ConfigMap has no folders.
+    return [`${basename(name, ".ts")}.js`, code.replaceAll(sharedModule, `./${basename(sharedModule)}`)];
   };
   const sources = readdirSync(directory).filter((name) => name.endsWith(".ts") && !name.endsWith(".d.ts"));
 
-  return Object.fromEntries(sources.sort().map(compile));
+  return Object.fromEntries([...sources.sort(), `${sharedModule}.ts`].map(compile));
 }
 
 /** By default, V8 lets garbage grow to several times the size of the controller's data. */

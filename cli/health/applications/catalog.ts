@@ -3,7 +3,8 @@
 import type { V1Pod } from "@kubernetes/client-node";
 import type { InjectedApp } from "../../../lib/apps/injection";
 import { listAppServices, listWritableServices } from "../../../lib/consul/acl/applications";
-import type { NamespaceConfig, ServicePatterns } from "../../../lib/controller/runtime/config";
+import type { ServicePatterns } from "../../../lib/consul/service-patterns";
+import type { NamespaceConfig } from "../../../lib/controller/runtime/config";
 import { getAppSecretName } from "../../../lib/update/resource-names";
 import { groupBy } from "../../../lib/util/collections";
 import type { Settings } from "../../../settings";

@@ -2,7 +2,8 @@
 
 import type { V1Pod } from "@kubernetes/client-node";
 import { isWorker, runsToCompletion } from "../../../lib/apps/injection";
-import { matchesService, listsReadinessGate, readinessGate } from "../../../lib/controller/runtime/config";
+import { matchesService } from "../../../lib/consul/service-patterns";
+import { listsReadinessGate, readinessGate } from "../../../lib/controller/runtime/config";
 import { findCondition, hasPodEnded, isPodReady } from "../../../lib/kubernetes/pod";
 import { getWorkload, getWorkloadKey } from "../../../lib/kubernetes/workload";
 import { groupBy } from "../../../lib/util/collections";

@@ -2,7 +2,8 @@
 
 import type { V1ContainerStatus, V1Pod } from "@kubernetes/client-node";
 import { appLabel, containerLabel } from "../../../lib/apps/injection";
-import { matchesService, NamespaceConfig } from "../../../lib/controller/runtime/config";
+import { matchesService } from "../../../lib/consul/service-patterns";
+import { NamespaceConfig } from "../../../lib/controller/runtime/config";
 import { canOwn } from "../../../lib/controller/runtime/match";
 import { Pod, summarizePod } from "../../../lib/controller/runtime/pod";
 import type { PodObject } from "../../../lib/controller/runtime/pod-object";

@@ -2,7 +2,7 @@ import type { V1Pod } from "@kubernetes/client-node";
 import { ConsulClient, getAll } from "../../../lib/consul/api/client";
 import { fitsInPath } from "../../../lib/consul/api/paths";
 import { reservedServices } from "../../../lib/consul/acl/logins";
-import { matchesService } from "../../../lib/controller/runtime/config";
+import { matchesService } from "../../../lib/consul/service-patterns";
 import { connectToApi, hasStatus, KubernetesApi } from "../../../lib/kubernetes/api";
 import { KubernetesObject, ObjectCache } from "../../../lib/kubernetes/object-cache";
 import { escapeControlCharacters } from "../../../lib/util/escape";

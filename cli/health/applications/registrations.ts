@@ -3,7 +3,8 @@
 import type { V1Pod } from "@kubernetes/client-node";
 import { isIP } from "net";
 import { isWorker } from "../../../lib/apps/injection";
-import { listsReadinessGate, matchesService } from "../../../lib/controller/runtime/config";
+import { matchesService } from "../../../lib/consul/service-patterns";
+import { listsReadinessGate } from "../../../lib/controller/runtime/config";
 import { hasPodEnded, isPodReady } from "../../../lib/kubernetes/pod";
 import { escapeControlCharacters, shellQuote } from "../../../lib/util/escape";
 import { formatSecretCommand } from "../../../lib/util/hints";

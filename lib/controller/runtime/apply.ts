@@ -1,10 +1,11 @@
 // Carries out an action. The pods that it was planned from may be outdated, because a watch can lag or break without
 // notice, so each change is first confirmed with the API server. The exception is a fallback check, which is for its outage.
 
+import { matchesService } from "../../consul/service-patterns";
 import type { Action, InstanceAction } from "./action";
 import type { Agents } from "./agents";
 import { buildPortFields, canRemoveUnconfirmed, findPortCheck, isFallbackCheck } from "./checks";
-import { catalogErrorPrefix, ControllerConfig, listNamespaceServices, matchesService } from "./config";
+import { catalogErrorPrefix, ControllerConfig, listNamespaceServices } from "./config";
 import type { Kubernetes } from "./kubernetes";
 import { canOwn, mayBecomeOwner } from "./match";
 import { Pod, summarizePod } from "./pod";

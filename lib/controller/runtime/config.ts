@@ -1,14 +1,13 @@
 // What the stack and the controller agree on. The files in this folder run in the controller's pod, so they import only
-// each other and Node's own modules.
+// each other, the shared file that ../files.ts adds, and Node's own modules.
+
+import type { ServicePatterns } from "../../consul/service-patterns";
 
 /** The condition that a pod lists in `readinessGates`. */
 export const readinessGate = "consul-alicloud/registered";
 
 /** Serves the probes, `/status` and `/metrics`. */
 export const controllerPort = 8080;
-
-/** Service names, or prefixes that end in `*`. */
-export type ServicePatterns = readonly string[];
 
 export interface LoginConfig {
   /** If empty, all service accounts. */
@@ -52,12 +51,6 @@ export interface ControllerStatus {
 
 export function listsReadinessGate(spec?: { readonly readinessGates?: readonly { conditionType: string }[] }): boolean {
   return spec?.readinessGates?.some(({ conditionType }) => conditionType === readinessGate) ?? false;
-}
-
-export function matchesService(patterns: ServicePatterns, service: string): boolean {
-  return patterns.some((pattern) =>
-    pattern.endsWith("*") ? service.startsWith(pattern.slice(0, -1)) : service === pattern,
-  );
 }
 
 /** Every service that some pod of the namespace can register. */

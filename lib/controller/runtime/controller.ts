@@ -1,8 +1,9 @@
 // Keeps the nodes, and gives each its part of the plan. The caller runs `tick` every second, and soon after `onChange`.
 
+import type { ServicePatterns } from "../../consul/service-patterns";
 import type { Catalog } from "./catalog";
 import { isHidden } from "./checks";
-import { catalogErrorPrefix, ControllerStatus, listNamespaceServices, ServicePatterns } from "./config";
+import { catalogErrorPrefix, ControllerStatus, listNamespaceServices } from "./config";
 import { FallbackChecks } from "./fallback-checks";
 import { isWaitingAtGate } from "./gate";
 import { isStopping, isUnready, Match } from "./match";

@@ -1,7 +1,7 @@
 // Which instances are dead. They are hidden even if their service has no other.
 
+import { matchesService } from "../../consul/service-patterns";
 import { buildPortCheck, buildReadinessCheck, Check, findCheck, findPortCheck, hasPassed, isHidden } from "./checks";
-import { matchesService } from "./config";
 import type { Match } from "./match";
 import { Container, isRunning, isStarting } from "./pod";
 

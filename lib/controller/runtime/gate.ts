@@ -1,8 +1,8 @@
 // The readiness gate. Only an in-place update closes an open one, so no outage makes a ready pod unready.
 
+import { matchesService } from "../../consul/service-patterns";
 import type { GateAction, InstanceAction } from "./action";
 import { hasPassed } from "./checks";
-import { matchesService } from "./config";
 import { heartbeatMs } from "./instance";
 import type { Match } from "./match";
 import { isRunning, Pod } from "./pod";

@@ -1,8 +1,8 @@
 // Which pod, and which of its containers, an instance belongs to. An address is not an identity: the pod must also be on
 // the agent's node, and be allowed to register the service.
 
+import { matchesService } from "../../consul/service-patterns";
 import { findPortCheck } from "./checks";
-import { matchesService } from "./config";
 import type { Instance } from "./instance";
 import { Container, isRunning, Pod, Port } from "./pod";
 

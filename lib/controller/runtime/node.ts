@@ -1,10 +1,10 @@
 // The pods and instances of one node. It has one read or one batch of changes at a time, so a slow agent delays only its own.
 
+import { matchesService, ServicePatterns } from "../../consul/service-patterns";
 import { Action, describeAction, hidesAtOnce } from "./action";
 import { applyAction, CatalogError, Clients, createLeaderCheck } from "./apply";
 import { CheckHistory } from "./check-history";
 import { findCheck, isFallbackCheck, isReadinessCheck } from "./checks";
-import { matchesService, ServicePatterns } from "./config";
 import { isWaitingAtGate } from "./gate";
 import type { Instance } from "./instance";
 import { Match, matchInstances } from "./match";

@@ -1,7 +1,8 @@
 // Reduces a Pod to what the decisions depend on. The state of its containers comes from the kubelet. The Ready condition
 // does not: the node controller also clears it if it loses contact with a node whose pods are fine.
 
-import { listsReadinessGate, NamespaceConfig, readinessGate, ServicePatterns } from "./config";
+import type { ServicePatterns } from "../../consul/service-patterns";
+import { listsReadinessGate, NamespaceConfig, readinessGate } from "./config";
 import type { ConditionObject, ContainerObject, ContainerStatusObject, PodObject } from "./pod-object";
 import { CheckFields, resolveProbePort, translateReadinessProbe } from "./probe";
 import { getStatelessWorkload } from "./workload";
