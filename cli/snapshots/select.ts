@@ -62,10 +62,30 @@ export function isLatestCandidate({ id, taken }: StoredSnapshot): boolean {
   return taken !== undefined && !id.endsWith(".safety");
 }
 
+/** A follower takes its snapshot half a minute after the leader, or later if it is slow. */
+const scheduledRunMs = 5 * 60_000;
+
+/**
+ * Omits a follower's snapshot if the bucket has the leader's from the same scheduled run. That one is read without a
+ * server or Cloud Assistant, and is the one that must be verified.
+ */
+export function preferUploaded(snapshots: readonly StoredSnapshot[]): StoredSnapshot[] {
+  const isScheduled = ({ id }: StoredSnapshot): boolean => !id.includes(".");
+  const isUploaded = ({ copies }: StoredSnapshot): boolean => copies.some(({ location }) => location === "bucket");
+  const uploadTimes = snapshots
+    .filter(isScheduled)
+    .filter(isUploaded)
+    .flatMap(({ taken }) => taken ?? []);
+
+  const isRedundant = ({ id, taken }: StoredSnapshot): boolean =>
+    id.endsWith(".follower") && uploadTimes.some((time) => Math.abs(Number(taken) - Number(time)) < scheduledRunMs);
+  return snapshots.filter((snapshot) => !isRedundant(snapshot));
+}
+
 /** Skips the snapshots of a cluster that lost its data. */
 async function fetchLatest(context: SnapshotContext, inventory: Inventory): Promise<Snapshot> {
   const recordedId = readRecordedClusterId(context);
-  const candidates = inventory.snapshots.filter(isLatestCandidate);
+  const candidates = preferUploaded(inventory.snapshots).filter(isLatestCandidate);
 
   const skipped: string[] = [];
   for (const candidate of candidates) {

@@ -36,8 +36,8 @@ export function buildSnapshotArgs(directory: string, { keep, everyHours, bucket,
 }
 
 /**
- * Returns the snapshot scripts and systemd units for an ECS server. The timer runs on every server but only the leader
- * takes a snapshot, so there is no lock that could go stale.
+ * Returns the snapshot scripts and systemd units for an ECS server. Every server keeps its own snapshots, and only the
+ * leader uploads them, so there is no lock that could go stale.
  */
 export function buildSnapshotFiles(snapshots: SnapshotConfig, server: { address: string }): ConsulFile[] {
   const scripts = [scriptFile("host/shared/snapshot.sh")];
@@ -54,7 +54,7 @@ function renderSnapshotService(snapshots: SnapshotConfig, server: { address: str
   const command = [`${scriptDir}/snapshot.sh`, ...buildSnapshotArgs(serverSnapshotDirs.ecs, snapshots)];
 
   return `[Unit]
-Description=Snapshot of Consul, where this server leads
+Description=Snapshot of Consul
 After=consul.service
 ConditionPathExists=${scriptDir}/snapshot.sh
 

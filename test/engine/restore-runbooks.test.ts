@@ -99,6 +99,7 @@ describe("the runbooks that restore snapshots", function () {
     const page = prod.open("docs/runbooks/data-lost.md");
     await putKey("config/orders/db", "before the loss");
     await prod.run("snapshot", "save", "--stack", "prod");
+    await page.run("snapshot download");
     await loseAllDisks();
     await page.run("pulumi up");
     match((await prod.start("npm run status -- prod").result).stdout, /data is gone[^]*data-lost\.md/);

@@ -127,17 +127,20 @@ describe("snapshot and restore, on a real cluster", function () {
     return (Date.now() - startedAt) / 1000;
   }
 
-  it("takes a snapshot only on the leader", async () => {
+  it("takes a snapshot on every server, with no load on the leader from the followers", async () => {
     const leader = await cluster.waitForLeader();
     const followers = servers.filter((name) => name !== leader);
+    const countRaftSnapshots = (): number => cluster.logs(leader).split("starting snapshot up to").length;
+    const before = countRaftSnapshots();
 
-    for (const output of await Promise.all(followers.map((server) => takeSnapshot(cluster, server, snapshots)))) {
-      match(output, /skipped, the leader is "127\.\d+\.\d+\.1\d:8300"/);
-    }
-    ok(!readdirSync(directory).includes("snapshots"));
+    const outputs = followers.map((server) => takeSnapshot(cluster, server, join(directory, `own-${server}`)));
+    for (const output of await Promise.all(outputs)) match(output, /\.follower\.snap, raft index \d{3,}\n$/);
+    equal(countRaftSnapshots(), before);
+    await rejects(cluster.api(leader).get(`kv/${snapshotMetricsKey}`), /404/);
 
     match(await takeSnapshot(cluster, leader, snapshots), /\.snap, raft index \d{3,}\n$/);
     equal(listSnapshots().length, 1);
+    equal(countRaftSnapshots(), before + 1);
   });
 
   it("retains the configured number of newest snapshots, readable only by their owner", async () => {

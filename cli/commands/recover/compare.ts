@@ -9,7 +9,7 @@ import { showProgress } from "../../framework/output";
 import { createSnapshotContext, SnapshotContext } from "../../snapshots/context";
 import { readRecordedClusterId } from "../../snapshots/data-loss";
 import { listSnapshots } from "../../snapshots/inventory";
-import { downloadSnapshot } from "../../snapshots/select";
+import { downloadSnapshot, preferUploaded } from "../../snapshots/select";
 import { Workspace } from "../../snapshots/workspace";
 import type { Server } from "./assess";
 import { comparePositions, LogPosition, parseReport } from "./report";
@@ -75,7 +75,7 @@ async function searchSnapshots(deployment: SnapshotContext, signal: AbortSignal)
 
   let newest: SnapshotSearch["newest"];
   let newestTime = 0;
-  for (const stored of snapshots) {
+  for (const stored of preferUploaded(snapshots)) {
     // Several may have been taken in the same second.
     const time = Number(stored.taken ?? 0);
     if (time < newestTime) break;

@@ -12,7 +12,7 @@ export interface SnapshotStatus {
   readonly bytes: number | undefined;
   /** Where snapshots are uploaded, as `bucket/prefix`. Undefined if no bucket is configured. */
   readonly copy: string | undefined;
-  /** Time of the newest snapshot file on a server's own disk. ECS only. */
+  /** Time of the newest snapshot file that a leader has stored on its own disk. ECS only. */
   readonly newestFile: string | undefined;
 }
 

@@ -1,8 +1,8 @@
 #!/bin/sh
 # snapshot.sh DIRECTORY KEEP EVERY_HOURS [BUCKET PREFIX]: takes a snapshot, verifies it, and keeps the newest KEEP. A
 # snapshot contains all of Consul's secrets. Requires CONSUL_HTTP_ADDR and CONSUL_HTTP_TOKEN_FILE (a token with
-# acl:write), and CONSUL_CACERT for HTTPS. If SNAPSHOT_SERVER is set, a snapshot is taken only while the server at that
-# address is the leader.
+# acl:write), and CONSUL_CACERT for HTTPS. If SNAPSHOT_SERVER is set and the server at that address is a follower, its
+# snapshot is only stored in DIRECTORY: the leader uploads one, and updates the metrics.
 set -eu
 umask 077
 directory=$1 keep=$2 every_hours=$3 bucket=${4:-} prefix=${5:-}
@@ -27,12 +27,10 @@ is_leader() {
   [ "$leader" = "\"$SNAPSHOT_SERVER:8300\"" ]
 }
 
-# Every server runs this at the same time, and only the leader takes the snapshot. During an election, each could see
-# itself as a follower, so a follower checks again once the election has had time to finish.
-if [ -n "${SNAPSHOT_SERVER:-}" ] && ! is_leader && sleep 30 && ! is_leader; then
-  echo "consul-snapshot: skipped, the leader is $leader"
-  exit 0
-fi
+# Every server runs this at the same time. During an election, each could see itself as a follower, so a follower checks
+# again once the election has had time to finish.
+is_follower=
+if [ -n "${SNAPSHOT_SERVER:-}" ] && ! is_leader && sleep 30 && ! is_leader; then is_follower=yes; fi
 
 # Prints the snapshots' file names, newest first.
 list_snapshots() {
@@ -62,7 +60,7 @@ prune() {
 }
 
 mkdir -p "$directory"
-name=$(date -u +%Y%m%dT%H%M%SZ)-$(uname -n).snap
+name=$(date -u +%Y%m%dT%H%M%SZ)-$(uname -n)${is_follower:+.follower}.snap
 trap 'rm -f "$directory"/*.partial*' EXIT
 rm -f "$directory"/*.partial*
 list_snapshots | prune "$keep"
@@ -80,20 +78,48 @@ if [ "$free" -lt "$needed" ]; then
   exit 1
 fi
 
+# Verifies the new snapshot, and sets `report` and `index`.
+inspect_snapshot() {
+  report=$(consul snapshot inspect "$directory/$name.partial") &&
+    index=$(echo "$report" | awk '$1 == "Index" { print $2; exit }')
+}
+
+# Prints the last index of the leader's log. The token goes through stdin to stay out of `ps`.
+read_leader_index() {
+  printf 'header = "X-Consul-Token: %s"\n' "$(cat "$CONSUL_HTTP_TOKEN_FILE")" |
+    curl -K - -sS --noproxy '*' --max-time 10 "$CONSUL_HTTP_ADDR/v1/operator/autopilot/health" |
+    tr -d ' \n' | tr '}' '\n' | sed -n '/"Leader":true/s/.*"LastIndex":\([1-9][0-9]*\).*/\1/p'
+}
+
+# Puts no load on the leader. Fails if this server lags, because its snapshot would pass for the newest.
+save_own_state() {
+  leader_index=$(read_leader_index)
+  [ -n "$leader_index" ] && consul snapshot save -stale "$directory/$name.partial" >/dev/null &&
+    inspect_snapshot && [ "$index" -ge "$leader_index" ]
+}
+
 # After a leader or membership change, Raft cannot take a snapshot until the next write, so the loop causes one.
 # No key has that index, so it deletes nothing.
-until consul snapshot save "$directory/$name.partial" >/dev/null; do
-  consul kv delete -cas -modify-index=1 consul-snapshot/metrics >/dev/null 2>&1 || :
-  retry_or_fail "the leader did not return a snapshot"
-done
+save_leader_state() {
+  until consul snapshot save "$directory/$name.partial" >/dev/null; do
+    consul kv delete -cas -modify-index=1 consul-snapshot/metrics >/dev/null 2>&1 || :
+    retry_or_fail "the leader did not return a snapshot"
+  done
+  inspect_snapshot
+}
 
-report=$(consul snapshot inspect "$directory/$name.partial")
-index=$(echo "$report" | awk '$1 == "Index" { print $2; exit }')
+if [ -z "$is_follower" ] || ! save_own_state; then save_leader_state; fi
+
 keys=$(echo "$report" | awk '$1 == "KVS" { keys = $2 } END { print keys + 0 }')
 mv "$directory/$name.partial" "$directory/$name"
 
 # Always keep the new snapshot, even if a clock that was once ahead left files with later timestamps.
 list_snapshots | grep -vxF "$name" | prune "$((keep - 1))"
+
+if [ -n "$is_follower" ]; then
+  echo "consul-snapshot: $directory/$name, raft index $index"
+  exit 0
+fi
 
 [ -z "$bucket" ] || sh "$(dirname "$0")/oss-put.sh" "$bucket" "$prefix" "$directory/$name" "$name" "$keys"
 

@@ -37,9 +37,11 @@ report disk "$(measure -k "$1")"
 report inodes "$(measure -i "$1")"
 
 if [ -n "$2" ]; then
-  # Names start with a timestamp, so the last one is the newest.
+  # Names start with a timestamp, so the last one is the newest. A follower uploads nothing, so its files are left out.
   newest=
-  for file in "$2"/*.snap; do [ ! -e "$file" ] || newest=${file##*/}; done
+  for file in "$2"/*.snap; do
+    case $file in *.follower.snap) ;; *) [ ! -e "$file" ] || newest=${file##*/} ;; esac
+  done
   report snapshot "$newest"
 fi
 

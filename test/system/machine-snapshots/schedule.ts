@@ -32,37 +32,34 @@ export function defineScheduleTests(servers: BootedServers): void {
     }
   });
 
-  it("takes a snapshot only on the leader, stored on the data disk and readable only by root", async () => {
+  it("takes a snapshot on every server, stored on the data disk and readable only by root", async () => {
     await servers.resetSnapshots();
     await servers.runOnAll("systemctl start consul-snapshot.service");
 
-    const journals = await Promise.all(servers.machines.map((machine) => machine.journal("consul-snapshot.service")));
-    const listings = await servers.runOnAll("ls -A /opt/consul/snapshots || :");
-    equal(listings.filter((files) => files !== "").length, 1, journals.join("\n"));
-
-    const leaderIndex = listings.findIndex((files) => files !== "");
-    const leader = servers.machines[leaderIndex];
-    ok(leader);
-    match(listings[leaderIndex] ?? "", new RegExp(`^\\d{8}T\\d{6}Z-${leader.name}\\.snap\n$`));
-    equal(await leader.run("stat -c '%a %U' /opt/consul/snapshots /opt/consul/snapshots/*"), "700 root\n600 root\n");
-    equal(await leader.run("findmnt -n -o LABEL --target /opt/consul/snapshots"), "consul-data\n");
-    match(await leader.run("consul snapshot inspect /opt/consul/snapshots/*.snap"), /ACLToken/);
-    journals.forEach((journal, i) => match(journal, i === leaderIndex ? /raft index \d+/ : /skipped, the leader is/));
+    const leader = await findLeader();
+    for (const machine of servers.machines) {
+      const id = `\\d{8}T\\d{6}Z-${machine.name}${machine === leader ? "" : "\\.follower"}`;
+      match(await machine.run("ls -A /opt/consul/snapshots"), new RegExp(`^${id}\\.snap\n$`));
+      equal(await machine.run("stat -c '%a %U' /opt/consul/snapshots /opt/consul/snapshots/*"), "700 root\n600 root\n");
+      equal(await machine.run("findmnt -n -o LABEL --target /opt/consul/snapshots"), "consul-data\n");
+      match(await machine.run("consul snapshot inspect /opt/consul/snapshots/*.snap"), /ACLToken/);
+      match(await machine.journal("consul-snapshot.service"), /raft index \d+/);
+    }
   });
 
-  it("takes snapshots on the new leader after a leader change, and keeps the configured number", async () => {
+  it("keeps the configured number on every server after a leader change", async () => {
     const oldLeader = await findLeader();
     await oldLeader.run("systemctl stop consul.service");
     await findLeader(oldLeader);
     await oldLeader.run("systemctl start consul.service");
     await oldLeader.waitUntil("curl -s http://127.0.0.1:8500/v1/status/leader | grep :8300");
 
-    for (let round = 0; round < 3; round++) {
+    for (let round = 0; round < 2; round++) {
       await servers.runOnAll("systemctl start consul-snapshot.service");
     }
 
     const counts = await servers.runOnAll("ls /opt/consul/snapshots 2>/dev/null | wc -l");
-    deepEqual(counts.map(Number).sort(), [0, 1, 2]);
+    deepEqual(counts.map(Number), [2, 2, 2]);
   });
 
   it("fails with a reason instead of filling the Raft disk, after pruning the oldest snapshots", async () => {

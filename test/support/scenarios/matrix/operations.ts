@@ -240,7 +240,7 @@ export const operations: Readonly<Record<string, Operation>> = {
   },
   snapshot: {
     title: "snapshot",
-    description: "run `consul-snapshot.service` on every server; the leader takes the snapshot",
+    description: "run `consul-snapshot.service` on every server",
     run: (testbed) => testbed.takeSnapshot(),
     verify: ({ snapshotDirs }) => {
       const files = snapshotDirs.filter(existsSync).flatMap((directory) => readdirSync(directory));

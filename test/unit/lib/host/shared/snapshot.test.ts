@@ -67,7 +67,7 @@ describe("snapshots on an instance", () => {
     }
   });
 
-  it("start a timer, whose script runs only on the leader", () => {
+  it("start a timer, whose script knows the address of its server", () => {
     const text = decompressUserData(buildUserData(3, { everyHours: 6, keep: 28, prefix: "consul/" }));
     match(text, installsTimer);
     match(text, /^units="[^"]*consul-snapshot\.timer"$/m);
@@ -105,6 +105,7 @@ describe("snapshot.sh", () => {
     commands: Readonly<Record<string, string>>,
     existing: readonly string[] = [],
     getContent: (name: string) => string | Buffer = () => "before",
+    uploadArgs: readonly string[] = [],
   ) {
     const directory = createTempDir();
     for (const name of ["bin", "snapshots"]) mkdirSync(join(directory, name));
@@ -112,15 +113,20 @@ describe("snapshot.sh", () => {
     for (const [name, text] of Object.entries({ sleep: `echo slept >>${directory}/slept`, ...commands })) {
       writeFileSync(join(directory, "bin", name), `#!/bin/sh\n${text}\n`, { mode: 0o755 });
     }
-    const { status, stdout, stderr } = spawnSync("sh", ["-s", "--", join(directory, "snapshots"), "3", "6"], {
-      encoding: "utf8",
-      input: stripComments(readScript("host/shared/snapshot.sh")),
-      env: {
-        PATH: `${join(directory, "bin")}:${process.env.PATH ?? ""}`,
-        CONSUL_HTTP_ADDR: "http://127.0.0.1:8500",
-        SNAPSHOT_SERVER: "10.0.0.1",
+    const { status, stdout, stderr } = spawnSync(
+      "sh",
+      ["-s", "--", join(directory, "snapshots"), "3", "6", ...uploadArgs],
+      {
+        encoding: "utf8",
+        input: stripComments(readScript("host/shared/snapshot.sh")),
+        env: {
+          PATH: `${join(directory, "bin")}:${process.env.PATH ?? ""}`,
+          CONSUL_HTTP_ADDR: "http://127.0.0.1:8500",
+          CONSUL_HTTP_TOKEN_FILE: "/dev/null",
+          SNAPSHOT_SERVER: "10.0.0.1",
+        },
       },
-    });
+    );
     return { status, stdout, stderr, kept: readdirSync(join(directory, "snapshots")).sort() };
   }
 
@@ -178,9 +184,57 @@ describe("snapshot.sh", () => {
     );
   });
 
-  it("skips a follower without an error", () => {
-    const { status, stdout, stderr } = run({ curl: `echo '"10.0.0.2:8300"'` });
-    deepEqual([status, stdout, stderr], [0, 'consul-snapshot: skipped, the leader is "10.0.0.2:8300"\n', ""]);
+  describe("on a follower", () => {
+    const formatHealth = (leaderIndex: number): string =>
+      JSON.stringify({
+        Servers: [
+          { Leader: false, LastIndex: 900 },
+          { Leader: true, LastIndex: leaderIndex },
+          { Leader: false, LastIndex: 1 },
+        ],
+      });
+
+    /** The follower's own state has index 50, and the leader's has 60. Its stderr lists the other calls of Consul. */
+    function runFollower(health: string, existing: readonly string[] = [], saveStale = 'echo 50 >"$4"') {
+      const commands = {
+        curl: `case $* in *autopilot/health) echo '${health}' ;; *) echo '"10.0.0.2:8300"' ;; esac`,
+        consul: `case "$2 $3" in
+          "save -stale") ${saveStale} ;;
+          save*) echo 60 >"$3" && echo "the leader was asked" >&2 ;;
+          inspect*) echo "Index $(cat "$3")" ;;
+          *) echo "$*" >&2 ;;
+        esac`,
+      };
+      // An upload would fail, because its script is missing.
+      return run(commands, existing, undefined, ["bucket", "prefix/"]);
+    }
+
+    it("saves its own state, and leaves the upload and the metrics to the leader", () => {
+      const { status, stdout, stderr, kept } = runFollower(formatHealth(50));
+
+      deepEqual({ status, stderr, files: kept.length }, { status: 0, stderr: "", files: 1 });
+      match(stdout, /^consul-snapshot: \S+\.follower\.snap, raft index 50\n$/);
+    });
+
+    for (const [condition, health, saveStale] of [
+      ["it lags", formatHealth(51), undefined],
+      ["the leader has not reported its index yet", formatHealth(0), undefined],
+      ["the leader does not report its index", "No cluster leader", undefined],
+      ["it cannot save its own state", formatHealth(50), "exit 1"],
+    ] as const) {
+      it(`saves the leader's state if ${condition}`, () => {
+        const { status, stdout, stderr } = runFollower(health, [], saveStale);
+
+        deepEqual({ status, stderr }, { status: 0, stderr: "the leader was asked\n" });
+        match(stdout, /\.follower\.snap, raft index 60\n$/);
+      });
+    }
+
+    it("counts the snapshots that it took as the leader towards the limit", () => {
+      const existing = ["19990101T000000Z-a.snap", "19990102T000000Z-a.follower.snap", "19990103T000000Z-a.snap"];
+
+      deepEqual(runFollower(formatHealth(50), existing).kept.slice(0, -1), existing.slice(1));
+    });
   });
 
   it("checks again, because leadership may move from a server that has not checked yet", () => {
@@ -188,14 +242,17 @@ describe("snapshot.sh", () => {
       curl: `[ -e "\${0%/*}/../slept" ] && echo '"10.0.0.1:8300"' || echo '"10.0.0.2:8300"'`,
       consul: `case $2 in save) echo new >"$3" ;; inspect) echo "Index 5" ;; esac`,
     });
-    deepEqual([status, kept.length], [0, 1]);
+    equal(status, 0);
+    match(kept.join(), /^\d{8}T\d{6}Z-[^,]+(?<!\.follower)\.snap$/);
   });
 
   it("waits for an election", () => {
     const { status, stdout } = run({
       curl: `[ -e "\${0%/*}/../slept" ] && echo '"10.0.0.2:8300"' || echo '""'`,
+      consul: `case $2 in save) echo new >"$3" ;; inspect) echo "Index 5" ;; esac`,
     });
-    deepEqual([status, stdout], [0, 'consul-snapshot: skipped, the leader is "10.0.0.2:8300"\n']);
+    equal(status, 0);
+    match(stdout, /\.follower\.snap, raft index 5\n$/);
   });
 
   for (const [what, curl] of [
