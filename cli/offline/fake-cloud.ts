@@ -82,6 +82,10 @@ export class FakeCloud implements Cloud {
     return Promise.resolve(undefined);
   }
 
+  listExistingDisks(ids: readonly string[]): Promise<string[]> {
+    return Promise.resolve([...ids]);
+  }
+
   power(id: string, action: PowerAction): Promise<void> {
     this.powerActions.push(`${action} ${id}`);
     return Promise.resolve();

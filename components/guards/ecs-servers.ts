@@ -1,5 +1,7 @@
+import type { Cloud } from "../../lib/alicloud/cloud";
 import { getInstanceLayout } from "../../lib/consul/config/instance-layout";
 import { ClusterState, findStoredInstance, listStored } from "../../lib/update/cluster-state";
+import { checkLostDisks } from "../../lib/update/guards/lost-disks";
 import { checkLiveCluster, listCheckedValues } from "../../lib/update/servers";
 import { EcsServersSettings } from "../../settings";
 import { isUpdating } from "../lifecycle";
@@ -23,7 +25,11 @@ interface Parts {
  * changes. The preflight also passes the Pulumi state to the `Parts` that need it.
  */
 export function createEcsPreflight(
-  { servers, roleName }: { readonly servers: EcsServersSettings; readonly roleName: unknown },
+  {
+    servers,
+    roleName,
+    cloud,
+  }: { readonly servers: EcsServersSettings; readonly roleName: unknown; readonly cloud: Cloud },
   { placement, rollout, ownership, renewals }: Parts,
 ): Preflight {
   const { update } = rollout;
@@ -44,6 +50,7 @@ export function createEcsPreflight(
     placement.load(state);
     const group = { oldInputs: listStored(state, "SecurityGroup", "sg")[0]?.inputs };
     placement.check(group);
+    if (isUpdating()) await checkLostDisks(update, cloud, state);
 
     // In a preview, the instances' hooks run the remaining checks.
     if (listStored(state, "Instance").length === 0 || changed.length === 0 || !isUpdating()) return;

@@ -31,6 +31,8 @@ export interface Cloud {
   listAllowedTypes(id: string): Promise<string[] | undefined>;
   /** @returns undefined if the instance is pay-as-you-go, or does not exist */
   readRenewal(id: string): Promise<Renewal | undefined>;
+  /** @returns those of the IDs whose disks exist, attached or not */
+  listExistingDisks(ids: readonly string[]): Promise<string[]>;
 }
 
 export type PowerAction = "reboot" | "stop" | "start";

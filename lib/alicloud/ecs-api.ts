@@ -32,6 +32,7 @@ export function ecsApi(config: CloudConfig, client: EcsClient = createEcsClient(
     power: (id, action) => requestPowerAction(client, id, action),
     listAllowedTypes: (id) => listAllowedTypes(client, region, id),
     readRenewal: (id) => readRenewal(client, region, id),
+    listExistingDisks: (ids) => listExistingDisks(client, region, ids),
   };
 }
 
@@ -72,6 +73,14 @@ async function readRenewal(client: EcsClient, RegionId: string, id: string): Pro
   const [attribute] = response.InstanceRenewAttributes?.InstanceRenewAttribute ?? [];
   const { RenewalStatus = "", Duration = 0, PeriodUnit = "Month" } = attribute ?? {};
   return { status: RenewalStatus, duration: Duration, unit: PeriodUnit };
+}
+
+async function listExistingDisks(client: EcsClient, RegionId: string, ids: readonly string[]): Promise<string[]> {
+  const disks = await readPages(ids.length, async (NextToken) => {
+    const page = await client("DescribeDisks", { RegionId, DiskIds: JSON.stringify(ids), MaxResults: 100, NextToken });
+    return [page.Disks?.Disk, page.NextToken];
+  });
+  return disks.map(({ DiskId }) => DiskId);
 }
 
 async function listAllowedTypes(client: EcsClient, RegionId: string, id: string): Promise<string[] | undefined> {

@@ -18,7 +18,8 @@ const actions = [
 ] as const;
 
 /** A rollout continues without these permissions. */
-type OptionalAction = "DescribeInstanceAutoRenewAttribute" | "DescribeResourcesModification" | "DescribeUserData";
+type OptionalAction =
+  "DescribeDisks" | "DescribeInstanceAutoRenewAttribute" | "DescribeResourcesModification" | "DescribeUserData";
 
 export const requiredPermissions = actions.map((action) => `ecs:${action}`);
 
@@ -28,6 +29,7 @@ interface EcsResponse extends StockResponse {
   InstanceRenewAttributes?: {
     InstanceRenewAttribute?: { RenewalStatus?: string; Duration?: number; PeriodUnit?: string }[];
   };
+  Disks?: { Disk?: { DiskId: string }[] };
   UserData?: string;
   NextToken?: string;
   InstanceCloudAssistantStatusSet?: {

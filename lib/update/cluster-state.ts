@@ -1,7 +1,12 @@
 // The part of a Pulumi state that belongs to one Consul cluster, as the guards read it before an update.
 
 import { parseUrn } from "../util/urn";
-import { getEcsResourceNames, getProviderName, nodeGossipDescription } from "./resource-names";
+import {
+  getClusterIdResourceName,
+  getEcsResourceNames,
+  getProviderName,
+  nodeGossipDescription,
+} from "./resource-names";
 
 type Properties = Readonly<Record<string, unknown>>;
 
@@ -33,6 +38,8 @@ export interface ClusterState {
   readonly replaced: readonly StoredResource[] | undefined;
   /** Of its ECS instances, including replaced ones. */
   readonly instanceIds: readonly string[];
+  /** Whether its servers have ever formed a cluster. */
+  readonly hasClusterId?: boolean;
   /** Its name in the state, if an alias has renamed it. `resources` is then empty. */
   readonly renamedFrom?: string | undefined;
 }
@@ -76,6 +83,7 @@ export function selectClusterState(stack: readonly StoredResource[], name: strin
     resources: [...own, ...configMaps].filter((resource) => !resource.delete),
     replaced: own.filter((resource) => resource.delete),
     instanceIds: listInstanceIds(own),
+    hasClusterId: stack.some((resource) => getName(resource) === getClusterIdResourceName(name)),
   };
 }
 
@@ -165,6 +173,11 @@ export function listStored({ name, resources }: ClusterState, kind: string, suff
 export function findStoredInstance(state: ClusterState, server: string): StoredResource | undefined {
   const name = getEcsResourceNames(state.name).instance(server);
   return listStored(state, "Instance").find((resource) => getName(resource) === name);
+}
+
+export function findStoredDisk(state: ClusterState, server: string): StoredResource | undefined {
+  const name = getEcsResourceNames(state.name).dataDisk(server);
+  return listStored(state, "EcsDisk").find((resource) => getName(resource) === name);
 }
 
 /** @returns the input at a path such as `metadata.name`. Undefined unless it is a plain string. */

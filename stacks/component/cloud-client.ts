@@ -23,6 +23,7 @@ export function createCloudClient(component: pulumi.Resource): Cloud {
     power: async (...args) => (await client).power(...args),
     listAllowedTypes: async (id) => (await client).listAllowedTypes(id),
     readRenewal: async (id) => (await client).readRenewal(id),
+    listExistingDisks: async (ids) => (await client).listExistingDisks(ids),
   };
 }
 

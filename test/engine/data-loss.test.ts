@@ -1,12 +1,13 @@
-import { doesNotMatch, equal, match } from "assert/strict";
+import { deepEqual, doesNotMatch, equal, match } from "assert/strict";
 import { findClusterId } from "../../cli/deployment/state";
 import { parseState } from "../../components/pulumi/decrypted-state";
+import { writeResource } from "../support/engine/alicloud/resources";
 import { Project, requirePulumi } from "../support/engine/project";
 import { formatStackInit } from "../support/engine/vault";
-import { updateRegion } from "../support/engine/region";
+import { drainLog, editInstance, updateRegion } from "../support/engine/region";
 import { useCleanups } from "../support/runner/cleanup";
 
-describe("servers that have lost all their disks", function () {
+describe("servers that have lost their disks", function () {
   this.timeout(900_000);
   let project: Project;
   const defer = useCleanups();
@@ -17,7 +18,9 @@ describe("servers that have lost all their disks", function () {
     defer(() => project.remove());
   });
 
-  it("are reported by every update until the data is back", async () => {
+  // The tests share a stack and depend on their order.
+
+  it("are reported by every update until the data is back, if none is left", async () => {
     const region = project.useFakeServers();
     const setClusterId = (id: string) => updateRegion(region, (state) => void (state.clusterId = id));
     await project.expectSuccess(formatStackInit("prod-servers"));
@@ -33,5 +36,24 @@ describe("servers that have lost all their disks", function () {
     setClusterId("first");
     doesNotMatch(await project.expectSuccess(`${project.up} --expect-no-changes`), /data is gone/);
     await project.expectSuccess("pulumi preview -s prod-servers --expect-no-changes --non-interactive");
+  });
+
+  it("are not recreated while the only survivor has no leader", async () => {
+    const { regionFile } = project;
+    const lostDisks = updateRegion(regionFile, ({ instances }) =>
+      Object.entries(instances).flatMap(([id, { name, disks }]) => {
+        if (name === "consul-2") return [];
+        Reflect.deleteProperty(instances, id);
+        return disks;
+      }),
+    );
+    for (const id of lostDisks) writeResource(regionFile, id, undefined);
+    editInstance(regionFile, "consul-2", { isConsulStopped: true });
+    drainLog(regionFile);
+
+    const output = await project.expectFailure(`${project.up} --refresh`);
+
+    match(output, /consul-1, consul-3 have no data disk, and no server reports a leader.*npm run recover/);
+    deepEqual(drainLog(regionFile), []);
   });
 });

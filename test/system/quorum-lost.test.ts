@@ -54,7 +54,11 @@ describe("the runbook for lost quorum, as printed, on instances", function () {
     await page.run("DeleteDisk", { placeholders: getPlaceholders("consul-3") });
     await page.repeat({ placeholders: getPlaceholders("consul-2") });
 
-    await page.run("pulumi up");
+    const rejection = await stack.project.expectFailure(`${stack.project.up} --refresh`);
+    match(rejection, /consul-2, consul-3 have no data disk, and no server reports a leader/);
+    await page.run("consul-alicloud recover");
+
+    await page.run("pulumi up", { heading: "7. Return to full size" });
     await page.run("pulumi preview", { retry: true });
     await page.run("snapshot save");
 

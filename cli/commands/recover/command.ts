@@ -8,7 +8,7 @@ const description = `Regain quorum after most servers are lost for good. Backs u
 restarts them with a peers.json that lists only the survivors. The cluster keeps the data of the survivor with the \
 most recent Raft log. Writes that no survivor has are lost.
 
-First start the stopped servers and run \`pulumi up --refresh\`, because neither action loses data. This command \
+First start the stopped servers. If most servers still have their disks, run \`pulumi up --refresh\` instead. This command \
 refuses while there is a leader, or while another server could return with its data. If it is interrupted, run it \
 again to resume.
 

@@ -54,7 +54,9 @@ export const ecsHandlers: Handlers<"ecs"> = {
 
   "ecs:DescribeDisks": (account, params) => {
     // The API does not promise an exact match.
-    const disks = account.disks.filter(({ name }) => name.includes(params.DiskName ?? ""));
+    const named = account.disks.filter(({ name }) => name.includes(params.DiskName ?? ""));
+    const ids = JSON.parse(params.DiskIds ?? "null") as string[] | null;
+    const disks = named.filter(({ id }) => ids?.includes(id) ?? true);
     const { items, NextToken } = getTokenPage(account, params, disks);
     const Disk = items.map(({ id, name, tags }) => ({
       DiskId: id,

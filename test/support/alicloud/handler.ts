@@ -14,7 +14,7 @@ export interface Identity {
 /** The actions on running instances, which only simulated-cloud.ts serves. */
 type InstanceAction = Exclude<
   `ecs:${Parameters<EcsClient>[0]}`,
-  "ecs:DescribeInstances" | "ecs:DescribeResourcesModification"
+  "ecs:DescribeDisks" | "ecs:DescribeInstances" | "ecs:DescribeResourcesModification"
 >;
 
 /** For each action of a product, a function that returns the response body or throws an ErrorResponse. */

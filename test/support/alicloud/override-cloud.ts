@@ -11,6 +11,7 @@ export function overrideCloud(cloud: Cloud, overrides: Partial<Cloud>): Cloud {
     power: (...args) => cloud.power(...args),
     listAllowedTypes: (id) => cloud.listAllowedTypes(id),
     readRenewal: (id) => cloud.readRenewal(id),
+    listExistingDisks: (ids) => cloud.listExistingDisks(ids),
     ...overrides,
   };
 }

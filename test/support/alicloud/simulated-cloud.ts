@@ -63,6 +63,10 @@ export abstract class SimulatedCloud implements Cloud {
     return status === "Running";
   }
 
+  protected hasDisk(_id: string): boolean {
+    return false;
+  }
+
   /** Undefined while the instance has the user data that it was created with. */
   protected getUserData({ id }: SimulatedInstance): string | undefined {
     return this.userDataById.get(id);
@@ -74,6 +78,10 @@ export abstract class SimulatedCloud implements Cloud {
       describeResizeTargets(await this.getInstance(params.ResourceId), createAccount().instanceTypes, params),
     "ecs:DescribeInstanceAutoRenewAttribute": async ({ InstanceId }) =>
       describeRenewal(await this.getInstance(InstanceId)),
+    "ecs:DescribeDisks": ({ DiskIds = "[]" }) => {
+      const ids = (JSON.parse(DiskIds) as string[]).filter((id) => this.hasDisk(id));
+      return Promise.resolve({ Disks: { Disk: ids.map((DiskId) => ({ DiskId })) } });
+    },
     "ecs:DescribeCloudAssistantStatus": (params) => this.describeAgents(params),
     "ecs:RunCommand": (params, caller) => this.runCommand(params, caller),
     "ecs:DescribeInvocationResults": (params) => Promise.resolve(this.describeResults(params)),
@@ -122,6 +130,10 @@ export abstract class SimulatedCloud implements Cloud {
 
   readRenewal(id: string): Promise<Renewal | undefined> {
     return this.connect().readRenewal(id);
+  }
+
+  listExistingDisks(ids: readonly string[]): Promise<string[]> {
+    return this.connect().listExistingDisks(ids);
   }
 
   /** A response in this process waits until the work is done, so that tests lose no time to polling. */

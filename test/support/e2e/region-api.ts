@@ -3,7 +3,7 @@
 
 import { PowerAction } from "../../../lib/alicloud/cloud";
 import { SimulatedInstance } from "../alicloud/instances";
-import { writeResource } from "../engine/alicloud/resources";
+import { readResources, writeResource } from "../engine/alicloud/resources";
 import { FakeInstance, listRecordedInstances, readRegion, setInstanceStatus, updateRegion } from "../engine/region";
 import { Disk, Machine, Network } from "../system/machine";
 import { MachineCloud } from "../system/machine-cloud";
@@ -103,6 +103,10 @@ class LaunchingCloud extends MachineCloud {
     super([]);
     this.metadataUpdate = "at restart";
     this.waitsForBoot = false;
+  }
+
+  protected override hasDisk(id: string): boolean {
+    return readResources(this.regionFile)[id] !== undefined;
   }
 
   protected override async listInstances(): Promise<SimulatedInstance[]> {

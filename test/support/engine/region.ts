@@ -16,6 +16,7 @@ import { CommandResult, Transport } from "../../../lib/transport/transport";
 import { reportSimulatedResult } from "../alicloud/assistant-agent";
 import { SimulatedInstance } from "../alicloud/instances";
 import { Job, SimulatedCloud } from "../alicloud/simulated-cloud";
+import { readResources } from "./alicloud/resources";
 
 // A fake ECS region for the engine suite. Its state is a file, because two processes share it: the provider creates
 // instances, and the program's quorum gate probes them. Consul is healthy on every running instance
@@ -170,6 +171,10 @@ export class RegionCloud extends SimulatedCloud {
 
   protected execute({ id }: SimulatedInstance, { command }: Job): InvocationResult | Promise<InvocationResult> {
     return reportSimulatedResult(updateRegion(this.file, (region) => simulateCommand(region, id, command)));
+  }
+
+  protected override hasDisk(id: string): boolean {
+    return readResources(this.file)[id] !== undefined;
   }
 
   protected override getUserData({ id }: SimulatedInstance): string | undefined {
