@@ -10,7 +10,8 @@ const allowedDeletions: Readonly<Record<NonNullable<Gate["allowDeletion"]>[numbe
   "server-volumes": "delete or replace most or all servers and their disks, with Consul's data",
   "snapshot-volume": "delete the volume that holds the snapshots",
   controller: "remove the controller from pods that cannot become ready without it",
-  "app-tokens": "revoke an application's token, or delete its agents, while its pods still run",
+  "app-tokens": "revoke an application's token while its pods still run",
+  agents: "delete the agents, or move them or their data, while pods still use them",
   injection: "remove the admission policy that gives new pods their token",
 };
 

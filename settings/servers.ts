@@ -36,6 +36,7 @@ export const gate = z.strictObject({
       "snapshot-volume",
       "controller",
       "app-tokens",
+      "agents",
       "injection",
     ),
     "a list of names",

@@ -15,7 +15,7 @@ import { formatPods, listRunningPods, rejectIfUnknown, skipBrokenPods } from "./
 import { findProvider, isInOtherCluster, waitForFingerprint } from "./cluster";
 import type { Preflight } from "./update-guard";
 
-const allowedBy = "app-tokens";
+const allowedBy = "agents";
 const overrideHint = `To disconnect them anyway, add ${allowedBy} to consul:gate.allowDeletion`;
 
 interface Change {

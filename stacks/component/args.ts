@@ -162,6 +162,7 @@ export interface ConsulClusterArgs {
       | "snapshot-volume"
       | "controller"
       | "app-tokens"
+      | "agents"
       | "injection"
     )[];
   };

@@ -206,7 +206,10 @@ describe("two stacks on Pulumi Cloud, in another organization than the user's de
   itInAcme("names the organization when it rejects an update", async () => {
     const { "consul:agents": block } = service.environments.get(`acme/consul/${agents}`) as Config;
     service.environments.set(`acme/consul/${agents}`, { "consul:agents": block });
-    project.editConfig((config) => (config["consul:gate"] = { allowDeletion: ["app-tokens", "controller"] }), agents);
+    project.editConfig(
+      (config) => (config["consul:gate"] = { allowDeletion: ["app-tokens", "agents", "controller"] }),
+      agents,
+    );
 
     const text = await project.expectFailure(`pulumi up -s acme/${agents} ${unattended}`);
 

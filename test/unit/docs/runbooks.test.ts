@@ -219,3 +219,21 @@ describe("reading a page's commands", () => {
     equal(findMissingLine(["Voters … healthy"], printed), "Voters … healthy");
   });
 });
+
+describe("docs/operations/replace-cluster.md", () => {
+  const readSection = (heading: string): string => extractSection(read("docs/operations/replace-cluster.md"), heading);
+
+  it("moves back everything that it has given a token of the new stack, before it revokes those", () => {
+    const [beforeRevocation = ""] = readSection("## Rollback").split("steps 6 to 8");
+
+    for (const link of ["outputs.md#from-a-pulumi-program", "vm-agents.md#tokens"]) {
+      ok(readSection("## 5. Deploy the applications in the new cluster").includes(link));
+      ok(beforeRevocation.includes(link), link);
+    }
+  });
+
+  it("keeps the check for running pods on for a reader with one stack", () => {
+    const steps = readSection("## If the first cluster is in the server stack");
+    ok(!/app-tokens|split-a-stack-in-two/.test(steps));
+  });
+});

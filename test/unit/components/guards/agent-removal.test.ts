@@ -41,7 +41,7 @@ describe("the preflight of removed agents", () => {
     writeFileSync(kubeconfig, JSON.stringify({ clusters, contexts, users, "current-context": current }));
   }
 
-  /** A stack with one application, whose `consul:cluster` has only the path of the kubeconfig. */
+  /** A stack with one application and one login, whose `consul:cluster` has only the path of the kubeconfig. */
   function describeDeployed(): ClusterState {
     const fingerprint = readFingerprint({ kubeconfig });
     const toResource = (type: string, name: string, properties: object) => ({
@@ -59,6 +59,9 @@ describe("the preflight of removed agents", () => {
       }),
       toResource("kubernetes:core/v1:Secret", "consul-access-orders", {
         inputs: { metadata: { namespace: "shop", name: "orders-consul-token" } },
+      }),
+      toResource("kubernetes:rbac.authorization.k8s.io/v1:Role", "consul-login-reviewer-shop", {
+        inputs: { metadata: { namespace: "shop" } },
       }),
     ];
     return { name: "consul", resources, replaced: [], instanceIds: [] };
@@ -89,7 +92,16 @@ describe("the preflight of removed agents", () => {
 
     it("rejects it if consul:cluster is removed too", () => rejects(check({ gate: {} }, { hasCluster: false }), error));
 
-    it("passes it if that is confirmed", () => check({ gate: { allowDeletion: ["app-tokens"] } }));
+    it("passes it if that is confirmed", () => check({ gate: { allowDeletion: ["agents"] } }));
+
+    it("rejects it if only the revocation of tokens is confirmed", () =>
+      rejects(check({ gate: { allowDeletion: ["app-tokens"] } }), /add agents to consul:gate\.allowDeletion/));
+
+    it("rejects it while a pod that logs in runs", async () => {
+      const containers = [{ name: "app", envFrom: [{ configMapRef: { name: "consul-login" } }] }];
+      pods.first = [{ ...connectedPod, spec: { containers } }];
+      await rejects(check({ gate: {} }), error);
+    });
 
     it("passes it if no pod is connected", async () => {
       pods.first = [{ ...connectedPod, spec: { containers: [{ name: "app" }] } }];
