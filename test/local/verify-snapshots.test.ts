@@ -1,10 +1,13 @@
 import { deepEqual, doesNotMatch, equal, match } from "assert/strict";
 import { execFile, spawnSync } from "child_process";
-import { readdirSync } from "fs";
+import { cpSync, readdirSync } from "fs";
+import { join } from "path";
 import { promisify } from "util";
 import { programDir } from "../../cli/project/paths";
+import { Project } from "../support/engine/project";
 import { eventually } from "../support/harness/health";
-import { resolveTestedConsul } from "../support/runner/consul-binary";
+import { useCleanups } from "../support/runner/cleanup";
+import { resolveTestedConsul, testedVersion } from "../support/runner/consul-binary";
 import { FakeBucket } from "../support/fakes/bucket";
 import { reservePrefix } from "../support/local/addresses";
 import { withDevAgent } from "../support/local/dev-agent";
@@ -36,10 +39,18 @@ describe("snapshot verify --backups, through hack/verify-snapshots.ts", function
   this.timeout("10m");
   let consul: string;
   let snapshot: Buffer;
+  let project: Project;
+  const defer = useCleanups();
 
   before(async () => {
     consul = await resolveTestedConsul();
     snapshot = await createSnapshot(consul);
+
+    // The command restores with the Consul version of the stack file.
+    project = new Project("prod");
+    defer(() => project.remove());
+    project.editConfig((config) => (config["consul:version"] = testedVersion));
+    cpSync(join(programDir, "hack/verify-snapshots.ts"), join(project.workDir, "hack/verify-snapshots.ts"));
   });
 
   /** Runs the pipelines' command for prod, without Pulumi, with one object in the bucket and one in its replica. */
@@ -56,7 +67,10 @@ describe("snapshot verify --backups, through hack/verify-snapshots.ts", function
 
     try {
       const args = ["--require", "./lib/typescript-loader.js", "hack/verify-snapshots.ts", "prod"];
-      const { code, stdout, stderr } = await promisify(execFile)(process.execPath, args, { cwd: programDir, env }).then(
+      const { code, stdout, stderr } = await promisify(execFile)(process.execPath, args, {
+        cwd: project.workDir,
+        env,
+      }).then(
         (output) => ({ code: 0, ...output }),
         (error: unknown) => error as { code: number; stdout: string; stderr: string },
       );
