@@ -2,7 +2,7 @@
 
 import { listClusters, listNodePools } from "../../../lib/alicloud/ack-queries";
 import { CloudApi } from "../../../lib/alicloud/api";
-import { AccessDeniedError } from "../../../lib/alicloud/errors";
+import { AccessDeniedError, ignoreNotFound } from "../../../lib/alicloud/errors";
 import { cidrsOverlap, isCovered } from "../../../lib/util/ip";
 import { Network, Server, VSwitch, Warn } from "./model";
 import { DeclaredServers } from "./other-stacks";
@@ -44,8 +44,9 @@ async function findNodeVswitchesOfOthers(
   try {
     const others = (await listClusters(api)).filter((cluster) => cluster.vpcId === vpcId && cluster.id !== clusterId);
     for (const { id, name } of others) {
-      const vswitchIds = (await listNodePools(api, id)).flatMap((pool) => pool.vswitchIds);
-      for (const vswitchId of vswitchIds) names.set(vswitchId, name);
+      // The cluster may have been deleted since it was listed.
+      const pools = (await ignoreNotFound(listNodePools(api, id))) ?? [];
+      for (const vswitchId of pools.flatMap((pool) => pool.vswitchIds)) names.set(vswitchId, name);
     }
   } catch (error) {
     if (!(error instanceof AccessDeniedError)) throw error;

@@ -425,6 +425,17 @@ describe("init", function () {
       );
     });
 
+    it("goes on if another cluster is deleted after it was listed", async () => {
+      const deleted = addSecondCluster(account);
+      const clusters = [getCluster(), deleted];
+      const wasQueried = () => getFake().calls.some(({ params }) => params.id === deleted.id);
+      getFake().calls.length = 0;
+      Object.defineProperty(account, "clusters", { get: () => (wasQueried() ? clusters.slice(0, 1) : clusters) });
+
+      deepEqual((await init()).warnings, []);
+      ok(wasQueried());
+    });
+
     it("prefers another vSwitch and otherwise warns, if its servers admit this cluster's nodes too", async () => {
       for (const zone of [0, 1, 2]) getVswitch(zone).cidr = `10.18.${zone}.0/24`;
       addVswitch(0, "vsw-admitted", "10.18.64.0/24");
