@@ -109,6 +109,14 @@ export function readStackFile(stack: string, directory = projectDir): StackFile 
   });
 }
 
+/** What `pulumi stack init --secrets-provider` takes to encrypt as this stack does. Undefined for the backend's default. */
+export function readSecretsProvider(stack: string): string | undefined {
+  return parsePulumiFile(projectDir, getStackFileName(stack), (file) => {
+    const hasPassphrase = getString(file, "encryptionsalt") !== undefined;
+    return getString(file, "secretsprovider") ?? (hasPassphrase ? "passphrase" : undefined);
+  });
+}
+
 /** The stacks that may have servers, and settings in Pulumi ESC. Their files do not show all that they create. */
 export function listServerStacksWithEsc(directory = projectDir): string[] {
   return listStackNames(directory).filter((stack) => {

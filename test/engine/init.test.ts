@@ -3,6 +3,7 @@ import { spawn } from "child_process";
 import { once } from "events";
 import { appendFileSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "fs";
 import { join } from "path";
+import type { AgentStackReport } from "../../cli/commands/init/agent-stack";
 import { InitReport } from "../../cli/commands/init/report";
 import { findOnPath } from "../../lib/util/executable";
 import { useCleanups } from "../support/runner/cleanup";
@@ -10,6 +11,7 @@ import { elementAt } from "../support/harness/health";
 import { addSecondCluster, createAccount } from "../support/alicloud/account";
 import { FakeAlicloud, startFakeAlicloud } from "../support/alicloud/server";
 import { Project, requirePulumi } from "../support/engine/project";
+import { formatStackInit } from "../support/engine/vault";
 import { itInFullRun } from "../support/runner/scope";
 import { skipFor } from "../support/runner/tools";
 
@@ -147,6 +149,41 @@ describe("init, with the Pulumi CLI", function () {
     match(await project.expectSuccess(command), /allowedCidrs\.nodes +10\.16\.8\.0\/24/);
     deepEqual(await listStacks(), ["trial", "trial-b"]);
     match(readStackFile("trial-b"), /^ {2}consul:serversStack: organization\/consul\/trial$/m);
+  });
+
+  describe("--join", () => {
+    const joinTrial = async (options = ""): Promise<AgentStackReport> => {
+      const command = `${cli} init trial-b --join trial --cluster platform-b --json ${options} 2>/dev/null`;
+      return JSON.parse(await project.expectSuccess(command)) as AgentStackReport;
+    };
+    const vault = /^secretsprovider: hashivault:/m;
+
+    beforeEach(async () => {
+      addSecondCluster(fake.account);
+      await project.expectSuccess(`${init} trial --files-only && ${formatStackInit("trial")}`);
+    });
+
+    it("uses the joined stack's secrets provider", async () => {
+      await joinTrial();
+
+      match(readStackFile("trial-b"), vault);
+      doesNotMatch(readStackFile("trial-b"), /encryptionsalt/);
+    });
+
+    it("prints commands that create the stack with that provider, and set secrets of any name", async () => {
+      const names = ["2", "api-key", "db.password"];
+      const paths = names.map((name) => `--secret 'consul:contentsSecrets["${name}"]=old'`);
+      await project.expectSuccess(`pulumi config set-all -s trial --path ${paths.join(" ")}`);
+
+      const { next } = await joinTrial("--files-only");
+      for (const command of next.filter((line) => /^pulumi (stack|config)/.test(line))) {
+        await project.expectSuccess(`printf new | ${command}`);
+      }
+
+      const secrets = await project.expectSuccess("pulumi config get -s trial-b consul:contentsSecrets 2>/dev/null");
+      deepEqual(JSON.parse(secrets), Object.fromEntries(names.map((name) => [name, "new"])));
+      match(readStackFile("trial-b"), vault);
+    });
   });
 
   it("leaves nothing behind if the second stack exists in the backend, and keeps that one", async () => {

@@ -24,7 +24,7 @@ const clusterAccessKeys = ["ackClusterId", "privateEndpoint", "context", "kubeco
 export interface AgentConfig {
   /** By key, without `consul:serversStack`. */
   readonly values: Block;
-  /** The settings that were left out because they are encrypted for the joined stack. */
+  /** The settings that were left out because they are encrypted for the joined stack, as `pulumi config set --path` takes them. */
   readonly secretPaths: readonly string[];
 }
 
@@ -60,7 +60,23 @@ export function buildAgentConfig(joined: JoinedStack, target: NewCluster, warn: 
     const [key = "", field = ""] = path.split(/[.[]/);
     return isCopied(key) && !(key === "consul:cluster" && clusterAccessKeys.includes(field));
   });
-  return { values: omitPaths(values, "", secretPaths) as Block, secretPaths };
+  const pulumiPaths = new Map(Object.entries(values).flatMap(([key, value]) => listPulumiPaths(value, key, key)));
+  return {
+    values: omitPaths(values, "", secretPaths) as Block,
+    secretPaths: secretPaths.map((path) => pulumiPaths.get(path) ?? path),
+  };
+}
+
+/** Pairs the path of each nested value with Pulumi's, in which a key such as `db.password` needs quotes. */
+function listPulumiPaths(value: unknown, path: string, pulumiPath: string): [string, string][] {
+  if (typeof value !== "object" || value === null) return [[path, pulumiPath]];
+  if (Array.isArray(value))
+    return value.flatMap((item, i) => listPulumiPaths(item, `${path}[${i}]`, `${pulumiPath}[${i}]`));
+
+  return Object.entries(value).flatMap(([key, child]) => {
+    const segment = /^[a-z][\w-]*$/i.test(key) ? `.${key}` : `[${JSON.stringify(key)}]`;
+    return listPulumiPaths(child, `${path}.${key}`, pulumiPath + segment);
+  });
 }
 
 function isCopied(key: string): boolean {

@@ -3,12 +3,13 @@ import { createCloudApi } from "../../../lib/alicloud/api";
 import { AccessDeniedError } from "../../../lib/alicloud/errors";
 import { escapeControlCharacters } from "../../../lib/util/escape";
 import { formatDocsPath } from "../../../lib/util/hints";
+import { getNameOfStack } from "../../../lib/util/stack-reference";
 import { loadCloudConfig, parseSettings } from "../../../settings";
 import { ecsServers } from "../../../settings/ecs-servers";
 import { Streams, UsageError } from "../../framework/command";
 import { showProgress } from "../../framework/output";
 import { projectDir } from "../../project/paths";
-import { readProject } from "../../project/stack-file";
+import { readProject, readSecretsProvider } from "../../project/stack-file";
 import { renderAgentStackFile } from "./agent-config";
 import { AgentStackReport, buildAgentStackReport, discoverAgentStack, formatAgentStackReport } from "./agent-stack";
 import {
@@ -94,10 +95,14 @@ async function init(stack: string, options: InitOptions): Promise<InitReport> {
   return { ...buildReport(plan, files, warnings, next), pipelines };
 }
 
-async function initAgentStack(ref: string, joinedRef: string, options: InitOptions): Promise<AgentStackReport> {
-  const interactive = hasTerminal() && !options.json;
+async function initAgentStack(ref: string, joinedRef: string, given: InitOptions): Promise<AgentStackReport> {
+  const interactive = hasTerminal() && !given.json;
   const stack: NewStack = { ...listNewStacks(ref, false)[0], role: "agents" };
   const joined = readJoinedStack(joinedRef);
+  const options = {
+    ...given,
+    secretsProvider: given.secretsProvider ?? readSecretsProvider(getNameOfStack(joinedRef)),
+  };
 
   const region = parseRegion(joined.config["alicloud:region"] ?? options.region ?? "");
   if ((options.region ?? region) !== region) {

@@ -14,7 +14,7 @@ export interface InitOptions {
   readonly instanceType?: string;
   readonly allowUnencryptedSystemDisk?: boolean;
   readonly context?: string;
-  readonly secretsProvider?: string;
+  readonly secretsProvider?: string | undefined;
   readonly offlinePreview?: boolean | undefined;
   readonly pipelines?: Forge;
   readonly filesOnly?: boolean;

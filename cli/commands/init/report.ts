@@ -1,6 +1,6 @@
 import { canEncryptSystemDisk, isMainlandChina } from "../../../lib/alicloud/regions";
 import { recommendedVersion } from "../../../lib/consul/versions/releases";
-import { escapeControlCharacters } from "../../../lib/util/escape";
+import { escapeControlCharacters, shellQuote } from "../../../lib/util/escape";
 import { formatCommand, formatDocsPath } from "../../../lib/util/hints";
 import { formatTable, showProgress } from "../../framework/output";
 import { StackFile } from "./create";
@@ -78,11 +78,16 @@ export function listNextCommands(
 /** What `--files-only` leaves to the user. */
 export function listSetupCommands(
   stacks: readonly NewStack[],
-  { filesOnly }: InitOptions,
+  { filesOnly, secretsProvider }: InitOptions,
   install: InstallCommand | undefined,
 ): string[] {
   if (!filesOnly) return [];
-  return [...(install ? [formatInstallCommand(install)] : []), ...stacks.map(({ ref }) => `pulumi stack init ${ref}`)];
+
+  const provider = secretsProvider === undefined ? "" : ` --secrets-provider=${shellQuote(secretsProvider)}`;
+  return [
+    ...(install ? [formatInstallCommand(install)] : []),
+    ...stacks.map(({ ref }) => `pulumi stack init ${ref}${provider}`),
+  ];
 }
 
 export function listDeployCommands(plan: Placement, stacks: readonly NewStack[]): string[] {

@@ -20,6 +20,7 @@ const original = `config:
     kubeconfig: { secure: v1:def }
     namespace: discovery
     podAnnotations: { a: "yes", b: "2026-01-02", c: "1e3", d: "02:00", e: "1_000", f: "x: #y" }
+  consul:contentsSecrets: { db.password: { secure: v1:a }, "2": { secure: v1:b }, api-key: { secure: v1:c } }
   consul:agents: { cache: { enabled: true } }
 `;
 
@@ -47,7 +48,12 @@ describe("the stack file of init --join", () => {
   it("leaves out encrypted values, and lists those that the new stack needs", () => {
     const { config, text, read } = copy();
 
-    deepEqual(config.secretPaths, ["consul:registryCredentials.password"]);
+    deepEqual(config.secretPaths, [
+      "consul:registryCredentials.password",
+      'consul:contentsSecrets["2"]',
+      "consul:contentsSecrets.api-key",
+      'consul:contentsSecrets["db.password"]',
+    ]);
     deepEqual(read("registryCredentials"), { username: "0o17" });
     doesNotMatch(text, /secure|kubeconfig/);
   });
