@@ -3,11 +3,11 @@
 
 import { parseState } from "../../components/pulumi/decrypted-state";
 import { shareCertificate } from "../../lib/util/pem";
-import { getNameOfStack, getOrganizationOfStack, placeholderOrganization } from "../../lib/util/stack-reference";
-import { getStackFileName, listStackNames, readStackFile } from "../project/stack-file";
-import { formatReference } from "./hints";
+import { getNameOfStack } from "../../lib/util/stack-reference";
+import { readEachStack } from "../project/related-stacks";
+import { getStackFileName, StackFile } from "../project/stack-file";
 import { runPulumi } from "./pulumi";
-import { getSibling, listDeployedStacks, OnUnreadable, rethrow } from "./servers-stack";
+import { getQualifiedName, getSibling, listDeployedStacks, OnUnreadable, rethrow } from "./servers-stack";
 import type { Stack } from "./stack";
 import { getStackOutputs } from "./state";
 
@@ -25,7 +25,9 @@ export async function checkOtherAgentStacks(
   if (servers.directory !== undefined || servers.component !== undefined) return;
 
   const known = [servers, ...agents].map(({ name }) => name);
-  const others = listStackNames().filter((name) => !known.includes(name) && mayNameOtherServers(name, servers));
+  const others = readEachStack((name, file) =>
+    !known.includes(name) && mayNameOtherServers(file, servers) ? [name] : [],
+  );
   if (others.length === 0) return;
 
   const deployed = await listDeployedStacks(servers);
@@ -34,14 +36,9 @@ export async function checkOtherAgentStacks(
   }
 }
 
-function mayNameOtherServers(name: string, servers: Stack): boolean {
-  try {
-    const { config } = readStackFile(name);
-    return !("consul:servers" in config) && getNameOfStack(config["consul:serversStack"] ?? "") !== servers.name;
-  } catch {
-    // `readAgentStacks` has reported it.
-    return false;
-  }
+/** A file that names these servers in another organization says nothing about this organization's stack. */
+function mayNameOtherServers({ config }: StackFile, servers: Stack): boolean {
+  return !("consul:servers" in config) && getNameOfStack(config["consul:serversStack"] ?? "") !== servers.name;
 }
 
 /** Needs no passphrase, because the CA's certificate is public. */
@@ -50,10 +47,9 @@ async function assertOtherServers(name: string, servers: Stack): Promise<void> {
   const { caCertificate } = getStackOutputs(state);
   if (typeof caCertificate !== "string" || !shareCertificate(servers.outputs.caCertificate, caCertificate)) return;
 
-  const organization = getOrganizationOfStack(formatReference(servers)) ?? placeholderOrganization;
   throw new Error(
     `${name} has agents of ${servers.name}, but its consul:serversStack names another stack, as it does after ` +
-      `\`pulumi stack rename\`. Set it to ${organization}/${servers.project}/${servers.name} in ` +
+      `\`pulumi stack rename\`. Set it to ${getQualifiedName(servers)} in ` +
       `${getStackFileName(name)}, and run \`pulumi up -s ${getSibling(servers, name)}\``,
   );
 }

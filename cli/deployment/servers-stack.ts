@@ -1,6 +1,12 @@
 import { PulumiError } from "../../lib/util/pulumi-cli";
-import { getNameOfStack, getOrganizationOfStack, shortenReference } from "../../lib/util/stack-reference";
+import {
+  getNameOfStack,
+  getOrganizationOfStack,
+  placeholderOrganization,
+  shortenReference,
+} from "../../lib/util/stack-reference";
 import { projectDir } from "../project/paths";
+import { declaresServers, hidesSettings, namesServers } from "../project/related-stacks";
 import { listStackNames, readStackFile } from "../project/stack-file";
 import { formatReference } from "./hints";
 import { readConfigValues, runPulumi, toProgramConfig } from "./pulumi";
@@ -44,8 +50,8 @@ export const rethrow: OnUnreadable = (_, error) => {
   throw error;
 };
 
-/** The parts of a stack file that can hide whose agents it has, or what runs beside them. */
-const hidesAgents = /^(environment|consul:(serversStack|agents|apps|logins))$/;
+/** The settings that say whose agents a stack has, and what runs beside them. */
+const agentSettings = ["consul:serversStack", "consul:agents", "consul:apps", "consul:logins"];
 
 /**
  * Returns the deployed stacks of this project that name `servers` in `consul:serversStack`. They are in the organization
@@ -98,19 +104,19 @@ export async function selectAgentStacks(
 
   return otherNames.filter((_, index) => {
     const config = configs[index] ?? {};
-    return namesServers(config, servers) && isRelevant(config);
+    return namesServers(config, getQualifiedName(servers)) && isRelevant(config);
   });
 }
 
 /** Runs Pulumi only if the stack file leaves open what matters. Empty if the stack does not exist. */
 async function readAgentsConfig(servers: Stack, name: string): Promise<Config> {
-  const { config, unresolved } = readStackFile(name);
+  const file = readStackFile(name);
+  const { config } = file;
   // A program of the user's own has its settings in code, so its other stacks need not be readable.
   if (servers.component !== undefined) return config;
 
-  const hasOtherServers =
-    "consul:servers" in config || ("consul:serversStack" in config && !namesServers(config, servers));
-  if (hasOtherServers || !unresolved.some((path) => hidesAgents.test(path))) return config;
+  const hasOtherServers = declaresServers(config) && !namesServers(config, getQualifiedName(servers));
+  if (hasOtherServers || !hidesSettings(file, agentSettings)) return config;
 
   const reference = getSibling(servers, name);
   try {
@@ -123,11 +129,10 @@ async function readAgentsConfig(servers: Stack, name: string): Promise<Config> {
   }
 }
 
-function namesServers({ "consul:serversStack": serversStack = "" }: Config, servers: Stack): boolean {
-  const [own, named] = [formatReference(servers), serversStack].map((reference) =>
-    getOrganizationOfStack(reference)?.toLowerCase(),
-  );
-  return own === named && serversStack.endsWith(`/${servers.project}/${servers.name}`);
+/** The stack as `consul:serversStack` names it. */
+export function getQualifiedName(stack: Stack): string {
+  const organization = getOrganizationOfStack(formatReference(stack)) ?? placeholderOrganization;
+  return `${organization}/${stack.project}/${stack.name}`;
 }
 
 /** The reference of another stack in the same project and organization. */

@@ -1,4 +1,5 @@
-import { listStackNames, parseConfigValue, readStackFile } from "./stack-file";
+import { readEachStack } from "./related-stacks";
+import { parseConfigValue } from "./stack-file";
 
 /** The names that a stack file uses outside its region: in the account (RAM), or in all of OSS. */
 export interface BackupNames {
@@ -16,18 +17,12 @@ interface BackupsBlock {
 
 /** Lists the names of this project's stacks that have a bucket and are in another region. They may not be deployed. */
 export function listBackupNamesOutside(ownRegion: string, directory?: string): BackupNames[] {
-  return listStackNames(directory).flatMap((stack) => {
-    try {
-      const { config } = readStackFile(stack, directory);
-      const region = config["alicloud:region"];
-      const backups = parseConfigValue(config, "consul:backups") as BackupsBlock | undefined;
-      if (backups?.bucket === undefined || region === undefined || region === ownRegion) return [];
+  return readEachStack((stack, { config }) => {
+    const region = config["alicloud:region"];
+    const backups = parseConfigValue(config, "consul:backups") as BackupsBlock | undefined;
+    if (backups?.bucket === undefined || region === undefined || region === ownRegion) return [];
 
-      const ramPrefix = backups.ramPrefix ?? `consul-${config["consul:datacenter"] ?? "dc1"}`;
-      return { stack, region, ramPrefix, buckets: [backups.bucket, backups.replica?.bucket ?? []].flat() };
-    } catch {
-      // An invalid stack file cannot be deployed, and must not block another stack.
-      return [];
-    }
-  });
+    const ramPrefix = backups.ramPrefix ?? `consul-${config["consul:datacenter"] ?? "dc1"}`;
+    return { stack, region, ramPrefix, buckets: [backups.bucket, backups.replica?.bucket ?? []].flat() };
+  }, directory);
 }

@@ -117,19 +117,6 @@ export function readSecretsProvider(stack: string): string | undefined {
   });
 }
 
-/** The stacks that may have servers, and settings in Pulumi ESC. Their files do not show all that they create. */
-export function listServerStacksWithEsc(directory = projectDir): string[] {
-  return listStackNames(directory).filter((stack) => {
-    try {
-      const { config, unresolved } = readStackFile(stack, directory);
-      return unresolved.includes("environment") && !("consul:serversStack" in config);
-    } catch {
-      // An invalid stack file cannot be deployed.
-      return false;
-    }
-  });
-}
-
 /** Reads Pulumi.yaml. */
 export function readProject(directory = projectDir): ProjectFile {
   return parsePulumiFile(directory, findProjectFile(directory) ?? "Pulumi.yaml", (file) => {

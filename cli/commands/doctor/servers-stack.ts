@@ -1,10 +1,10 @@
 // The servers that a stack's agents join, which an agent stack finds in the settings of another stack.
 
-import { shortenReference } from "../../../lib/util/stack-reference";
+import { getNameOfStack, shortenReference } from "../../../lib/util/stack-reference";
 import type { PlainSettings } from "../../../settings";
 import { readDeployedCluster } from "../../deployment/stack";
 import { projectDir } from "../../project/paths";
-import { readProject } from "../../project/stack-file";
+import { isInProject } from "../../project/related-stacks";
 import { requireSettings } from "./context";
 import { BlockedError } from "./findings";
 import { selectProgram } from "./program-target";
@@ -51,12 +51,10 @@ export function formatServersUpdate({ serversStack = "" }: PlainSettings): strin
 }
 
 async function readOtherStack(reference: string, directory: string): Promise<Stack> {
-  // This project may have an unrelated stack with the same name.
-  const [, project, name = ""] = reference.split("/");
-  if (project !== readProject(directory).name) throw new Error("it belongs to another Pulumi project");
+  if (!isInProject(reference, directory)) throw new Error("it belongs to another Pulumi project");
 
   // A user's program runs once in a process, and has already run for the agents.
-  if (selectProgram(directory, name) !== undefined) return readDeployedCluster(reference);
+  if (selectProgram(directory, getNameOfStack(reference)) !== undefined) return readDeployedCluster(reference);
 
   return readStackFileTarget(await readStackConfig(reference, directory));
 }

@@ -8,6 +8,7 @@ import { isCovered } from "../../../lib/util/ip";
 import { getNameOfStack, shortenReference } from "../../../lib/util/stack-reference";
 import { UsageError } from "../../framework/command";
 import { formatTable, showProgress } from "../../framework/output";
+import { describeSharedRules, listDeclaredAgents } from "../../project/related-stacks";
 import { AgentConfig, buildAgentConfig } from "./agent-config";
 import { selectCluster } from "./cluster";
 import { StackFile } from "./create";
@@ -15,7 +16,6 @@ import { JoinedStack } from "./joined-stack";
 import { InitOptions, Network, Warn } from "./model";
 import { NewStack } from "./names";
 import { discoverNetwork } from "./network";
-import { listDeclaredAgents } from "./other-stacks";
 import { InstallCommand } from "./project";
 import { listSetupCommands, listDeployCommands, listMirrorCommands } from "./report";
 
@@ -62,24 +62,25 @@ export async function discoverAgentStack(
 
   showProgress(`inspecting ${cluster.vpcId}`, true);
   const network = await discoverNetwork(api, cluster, warn);
-  warnAboutServers(joined, cluster, network, warn);
+  await warnAboutServers(joined, cluster, network, warn);
 
   const config = buildAgentConfig(joined, { cluster, network, context: options.context }, warn);
   return { joined, region: api.region, network, config };
 }
 
-function warnAboutServers({ servers }: JoinedStack, cluster: AckClusterDetail, network: Network, warn: Warn): void {
+async function warnAboutServers(
+  { servers }: JoinedStack,
+  cluster: AckClusterDetail,
+  network: Network,
+  warn: Warn,
+): Promise<void> {
   if (servers !== undefined && servers.vpcId !== cluster.vpcId) {
     warn(`${cluster.name} is in ${cluster.vpcId}, and the servers are in ${servers.vpcId}. Connect the two VPCs`);
   }
 
   const id = network.nodeSecurityGroupId;
-  const sharer = listDeclaredAgents().find(({ nodeSecurityGroupId }) => nodeSecurityGroupId === id);
-  if (id === undefined || sharer === undefined || servers?.nodeSecurityGroupId === id) return;
-  warn(
-    `the stack ${sharer.stack} adds the same rules to ${id}, so the removal of either stack would close it to the ` +
-      `servers. Set consul:servers.nodeSecurityGroupId to ${id} in the server stack`,
-  );
+  const problem = await describeSharedRules(id, listDeclaredAgents(), () => servers?.nodeSecurityGroupId);
+  if (problem !== undefined) warn(`${problem}. Set consul:servers.nodeSecurityGroupId to ${id} in the server stack`);
 }
 
 interface Created {

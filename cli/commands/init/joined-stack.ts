@@ -1,21 +1,7 @@
 import { getNameOfStack } from "../../../lib/util/stack-reference";
 import { UsageError } from "../../framework/command";
-import {
-  hasStackFile,
-  listStackNames,
-  parseConfigValue,
-  readProject,
-  readStackFile,
-  StackFile,
-} from "../../project/stack-file";
-
-/** The part of `consul:servers` that decides who can reach them. */
-export interface JoinedServers {
-  readonly platform?: string;
-  readonly vpcId?: string;
-  readonly allowedCidrs?: { readonly nodes?: readonly string[]; readonly api?: readonly string[] };
-  readonly nodeSecurityGroupId?: string;
-}
+import { getServersBlock, isInProject, ServersBlock } from "../../project/related-stacks";
+import { hasStackFile, listStackNames, readStackFile, StackFile } from "../../project/stack-file";
 
 /** The stack that `--join` names: a server stack, one of its agent stacks, or a stack with both. */
 export interface JoinedStack extends StackFile {
@@ -23,7 +9,7 @@ export interface JoinedStack extends StackFile {
   /** The fully qualified name of the server stack. Undefined if that is the joined stack itself. */
   readonly serversStack: string | undefined;
   /** Undefined if they are in another project. */
-  readonly servers: JoinedServers | undefined;
+  readonly servers: ServersBlock | undefined;
 }
 
 /** @throws UsageError unless the stack's file shows servers on ECS, or the name of their stack */
@@ -44,7 +30,7 @@ export function readJoinedStack(ref: string): JoinedStack {
 
   const serversStack = file.config["consul:serversStack"];
   const serversFile = serversStack === undefined ? file : readServersFile(serversStack);
-  const servers = serversFile && (parseConfigValue(serversFile.config, "consul:servers") as JoinedServers | undefined);
+  const servers = serversFile && getServersBlock(serversFile.config);
   const isUnknown = serversStack !== undefined && servers === undefined;
   if (!isUnknown && servers?.platform !== "ecs") {
     throw new UsageError(
@@ -55,6 +41,6 @@ export function readJoinedStack(ref: string): JoinedStack {
 }
 
 function readServersFile(serversStack: string): StackFile | undefined {
-  const [, project, name = ""] = serversStack.split("/");
-  return project === readProject().name && hasStackFile(name) ? readStackFile(name) : undefined;
+  const name = getNameOfStack(serversStack);
+  return isInProject(serversStack) && hasStackFile(name) ? readStackFile(name) : undefined;
 }

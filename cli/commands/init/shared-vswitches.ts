@@ -4,8 +4,8 @@ import { listClusters, listNodePools } from "../../../lib/alicloud/ack-queries";
 import { CloudApi } from "../../../lib/alicloud/api";
 import { AccessDeniedError, ignoreNotFound } from "../../../lib/alicloud/errors";
 import { cidrsOverlap, isCovered } from "../../../lib/util/ip";
+import type { DeclaredServers } from "../../project/related-stacks";
 import { Network, Server, VSwitch, Warn } from "./model";
-import { DeclaredServers } from "./other-stacks";
 
 /** Marks the vSwitches that the servers of another stack admit, or that have the nodes of another ACK cluster. */
 export async function markSharedVswitches(

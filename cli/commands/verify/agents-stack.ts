@@ -3,7 +3,7 @@ import { getOrganizationOfStack, placeholderOrganization } from "../../../lib/ut
 import { Deployment, openDeployment } from "../../deployment/deployment";
 import { formatReference } from "../../deployment/hints";
 import { selectAgentStacks } from "../../deployment/servers-stack";
-import { listStackNames, readStackFile } from "../../project/stack-file";
+import { readEachStack } from "../../project/related-stacks";
 
 export class NoAgentsError extends Error {}
 
@@ -21,7 +21,8 @@ export async function openAgentsDeployment(deployment: Deployment): Promise<Depl
   if (settings.agents?.platform === "kubernetes") return deployment;
 
   const organization = getOrganizationOfStack(formatReference(deployment)) ?? placeholderOrganization;
-  const names = await selectAgentStacks(deployment, listStackNames().filter(hasValidFile));
+  const validStacks = readEachStack((stack) => stack);
+  const names = await selectAgentStacks(deployment, validStacks);
   const candidates = names.map((candidate) => `${organization}/${project}/${candidate}`);
 
   const [only, ...others] = candidates;
@@ -38,14 +39,4 @@ export async function openAgentsDeployment(deployment: Deployment): Promise<Depl
   return openDeployment(only, { ...options, component: undefined }).catch((cause: unknown) => {
     throw new Error(`cannot read ${only}, which manages the agents of ${name}: ${(cause as Error).message}`, { cause });
   });
-}
-
-/** Another stack's invalid file must not fail this command. */
-function hasValidFile(stack: string): boolean {
-  try {
-    readStackFile(stack);
-    return true;
-  } catch {
-    return false;
-  }
 }

@@ -1,7 +1,7 @@
 import { findPolicyDocument } from "../../../../lib/alicloud/account-queries";
 import { getRamNames, suggestRamPrefix } from "../../../../settings/backups";
 import { listBackupNamesOutside } from "../../../project/backup-names";
-import { listServerStacksWithEsc } from "../../../project/stack-file";
+import { listServerStacksWithEsc } from "../../../project/related-stacks";
 import { fail, Finding, ok } from "../../../report/finding";
 import { CloudCheck, Context, requireSettings } from "../context";
 import { attempt } from "../findings";

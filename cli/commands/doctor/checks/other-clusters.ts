@@ -2,9 +2,16 @@
 
 import { AckClusterDetail, findCluster } from "../../../../lib/alicloud/ack-queries";
 import { cidrsOverlap } from "../../../../lib/util/ip";
-import { getNameOfStack } from "../../../../lib/util/stack-reference";
 import { projectDir } from "../../../project/paths";
-import { listStackNames, parseConfigValue, readStackFile } from "../../../project/stack-file";
+import {
+  DeclaredAgents,
+  declaresServers,
+  describeSharedRules,
+  getDeclaredAgents,
+  hidesSettings,
+  sharesServers,
+} from "../../../project/related-stacks";
+import { listStackNames, readStackFile } from "../../../project/stack-file";
 import { fail, Finding, ok, unknown } from "../../../report/finding";
 import { CloudCheck, Context } from "../context";
 import { attempt, attemptEach, BlockedError, tolerateUnknown } from "../findings";
@@ -14,14 +21,6 @@ import type { PlannedStack } from "../target";
 import { getCluster, hasAckAgents } from "./cluster";
 import { checkIngress, gossip, gossipTraffic, listGroups } from "./security-group";
 import { listNodeSources, listPools } from "./traffic-sources";
-
-/** Another stack of this project whose agents join the same servers. */
-interface OtherAgents {
-  readonly stack: string;
-  readonly ackClusterId: string | undefined;
-  /** Set only for an agent stack. */
-  readonly nodeSecurityGroupId: string | undefined;
-}
 
 export const otherClustersCheck: CloudCheck = {
   id: "other-clusters",
@@ -69,47 +68,35 @@ async function checkOtherClusters(context: Context): Promise<Finding[]> {
 
 type Config = Readonly<Record<string, string>>;
 
+/** Undefined unless the stack has agents of the same servers. */
 async function readOtherAgents(
   { settings: { serversStack = "" }, directory = projectDir }: Context,
   stack: string,
-): Promise<OtherAgents | undefined> {
-  const isServersStack = stack === getNameOfStack(serversStack);
-  const sharesServers = (config: Config): boolean =>
-    isServersStack || config["consul:serversStack"]?.toLowerCase() === serversStack.toLowerCase();
-
-  const reference = serversStack.replace(/[^/]*$/, () => stack);
-  const config = await readConfig(reference, directory, sharesServers).catch((error: unknown) => {
+): Promise<DeclaredAgents | undefined> {
+  const config = await readConfig(stack, serversStack, directory).catch((error: unknown) => {
     throw new BlockedError(
       `cannot tell whether the stack ${stack} has agents: ${(error as Error).message}`,
       manualCheck,
     );
   });
-  if (!sharesServers(config) || !("consul:agents" in config)) return undefined;
-
-  const readBlock = (key: string) => parseConfigValue(config, key) as Partial<Record<string, string>> | undefined;
-  return {
-    stack,
-    ackClusterId: readBlock("consul:cluster")?.ackClusterId,
-    nodeSecurityGroupId: isServersStack ? undefined : readBlock("consul:agents")?.nodeSecurityGroupId,
-  };
+  return sharesServers(stack, config, serversStack, directory) ? getDeclaredAgents(stack, config) : undefined;
 }
 
-/** Opens the stack's ESC environment, unless its file shows that it has other servers. */
-async function readConfig(
-  reference: string,
-  directory: string,
-  sharesServers: (config: Config) => boolean,
-): Promise<Config> {
-  const { config, unresolved } = readStackFile(getNameOfStack(reference), directory);
-  const hasOtherServers = ("consul:servers" in config || "consul:serversStack" in config) && !sharesServers(config);
-  if (hasOtherServers || !unresolved.includes("environment")) return config;
+/** Runs Pulumi only if the stack file leaves open what matters. */
+async function readConfig(stack: string, serversStack: string, directory: string): Promise<Config> {
+  const file = readStackFile(stack, directory);
+  const hasOtherServers = declaresServers(file.config) && !sharesServers(stack, file.config, serversStack, directory);
+  if (hasOtherServers || !hidesSettings(file, ["consul:serversStack", "consul:agents"])) return file.config;
 
-  const opened = await readStackConfig(reference, directory);
-  if (opened.unresolved.length > 0) throw new Error("its ESC environment cannot be opened");
+  const opened = await readStackConfig(
+    serversStack.replace(/[^/]*$/, () => stack),
+    directory,
+  );
+  if (opened.unresolved.length > 0) throw new Error("its ESC environment or its secrets cannot be opened");
   return opened.values;
 }
 
-async function getOtherCluster({ api }: Context, { stack, ackClusterId }: OtherAgents): Promise<AckClusterDetail> {
+async function getOtherCluster({ api }: Context, { stack, ackClusterId }: DeclaredAgents): Promise<AckClusterDetail> {
   const problem = `cannot check gossip with the nodes of the stack ${stack}`;
   if (ackClusterId === undefined) throw new BlockedError(`${problem}: it has no cluster.ackClusterId`, manualCheck);
 
@@ -130,19 +117,14 @@ async function checkGossip(context: Context, from: AckClusterDetail, to: AckClus
   });
 }
 
-/** ECS stores identical rules only once. Those of the server stack have another priority. */
-async function checkSharedRules(context: Context, { stack, nodeSecurityGroupId: id }: OtherAgents): Promise<Finding[]> {
+async function checkSharedRules(context: Context, other: DeclaredAgents): Promise<Finding[]> {
   const { settings } = context;
-  if (id === undefined || settings.agents?.platform !== "kubernetes") return [];
-  if (id !== settings.agents.nodeSecurityGroupId) return [];
-  if ((await readEcsServers(context))?.servers.nodeSecurityGroupId === id) return [];
+  const id = settings.agents?.platform === "kubernetes" ? settings.agents.nodeSecurityGroupId : undefined;
+  const getServersGroupId = async () => (await readEcsServers(context))?.servers.nodeSecurityGroupId;
 
-  return [
-    fail(
-      `the stack ${stack} adds the same rules to ${id}, so the removal of either stack would close it to the servers`,
-      `Set consul:servers.nodeSecurityGroupId to ${id}${formatServersPlace(settings)}. Or give each cluster its own group.`,
-    ),
-  ];
+  const problem = await describeSharedRules(id, [other], getServersGroupId);
+  const fix = `Set consul:servers.nodeSecurityGroupId to ${id}${formatServersPlace(settings)}. Or give each cluster its own group.`;
+  return problem === undefined ? [] : [fail(problem, fix)];
 }
 
 /** Advisory, because these can be networks without agents. */
