@@ -1,0 +1,95 @@
+import * as pulumi from "@pulumi/pulumi";
+import { deepEqual, match, ok, rejects } from "assert/strict";
+import { createUpdateGuard, Preflight } from "../../../../components/guards/update-guard";
+import { resolveOutput } from "../../../../components/pulumi/resolve-output";
+import type { StoredResource } from "../../../../lib/update/cluster-state";
+import {
+  describeResource,
+  parseAgentSettings,
+  setExportedStack,
+  startRun,
+  useFakeCluster,
+} from "../../../support/fakes/preflight";
+
+describe("the update guard", () => {
+  const cluster = useFakeCluster();
+  const stash = describeResource("pulumi:index:Stash", "consul-record", { id: "stash" });
+
+  /** The mocks call no hook. @returns the record that it would store, and the call of its hook that the engine makes */
+  async function declareGuard(preflights: readonly Preflight[] = [], changes: object = {}) {
+    let declared: pulumi.ResourceTransformationArgs | undefined;
+    const parent = new pulumi.ComponentResource(
+      "test:index:Parent",
+      "parent",
+      {},
+      { transformations: [(args) => void (declared = args)] },
+    );
+    createUpdateGuard(parseAgentSettings(changes), { name: "consul", opts: { parent } }).addPreflights(preflights);
+
+    const [hook] = declared?.opts.hooks?.beforeUpdate ?? [];
+    ok(hook instanceof Object && "callback" in hook);
+    return {
+      record: await resolveOutput(declared?.props.input as pulumi.Output<string[]>),
+      checkAfter: async (input: readonly string[]) =>
+        hook.callback({ urn: "", id: "stash", name: "", type: "", oldInputs: { input } }),
+    };
+  }
+
+  /** @returns the changed triggers that each preflight was called with, after an update in which `b` was 1 */
+  async function listCalls(operation: "up" | "preview", b: number): Promise<Record<string, readonly string[]>> {
+    const calls: Record<string, readonly string[]> = {};
+    const build = (value: number): Preflight[] =>
+      ([false, true, "always"] as const).map((runsInPreview) => ({
+        triggers: { a: 1, b: value },
+        runsInPreview,
+        check: (_, changed) => (calls[String(runsInPreview)] = changed),
+      }));
+    const { record } = await declareGuard(build(1));
+
+    await startRun(operation);
+    setExportedStack([stash]);
+    await (await declareGuard(build(b))).checkAfter(record);
+    return calls;
+  }
+
+  it("runs every preflight in an update, with the triggers that have changed", async () => {
+    deepEqual(await listCalls("up", 1), { false: [], true: [], always: [] });
+    deepEqual(await listCalls("up", 2), { false: ["b"], true: ["b"], always: ["b"] });
+  });
+
+  it("runs only those in a preview that ask for it", async () => {
+    deepEqual(await listCalls("preview", 1), { always: [] });
+    deepEqual(await listCalls("preview", 2), { true: ["b"], always: ["b"] });
+  });
+
+  it("rejects the update if a preflight does", async () => {
+    setExportedStack([stash]);
+    const guard = await declareGuard([{ triggers: {}, check: () => Promise.reject(new Error("a pod needs it")) }]);
+
+    await rejects(guard.checkAfter([]), /a pod needs it/);
+  });
+
+  it("rejects a setting that would move what is deployed", async () => {
+    setExportedStack([stash]);
+    const { record } = await declareGuard();
+    const guard = await declareGuard([], { cluster: { context: "test", namespace: "other" } });
+
+    await rejects(guard.checkAfter(record), /consul:cluster\.namespace/);
+  });
+
+  const unreadable: Record<string, StoredResource[] | undefined> = {
+    "cannot be exported": undefined,
+    "is another backend's": [{ ...stash, id: "another" }],
+  };
+  for (const [description, exported] of Object.entries(unreadable)) {
+    it(`rejects new settings if the state ${description}, and otherwise warns`, async () => {
+      setExportedStack(exported);
+
+      const unchanged = await declareGuard();
+      await unchanged.checkAfter(unchanged.record);
+      match(cluster.warnings.join(), /cannot read the state, so some checks were skipped/);
+
+      await rejects((await declareGuard()).checkAfter([]), /cannot read the state to check/);
+    });
+  }
+});
