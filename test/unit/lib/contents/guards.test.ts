@@ -17,4 +17,17 @@ describe("checkDeletions", () => {
     doesNotThrow(() => deleteOfTenKeys(6, 6));
     throws(() => deleteOfTenKeys(7, 6), /refusing to delete 7 of the 10/);
   });
+
+  it("allows no deletion in a folder whose checkout git cannot confirm", () => {
+    const folders = [{ id: "contents", checkout: { problem: "git is missing" } }];
+    const deleteIn = (folder: string) => () =>
+      checkDeletions(
+        { folders, allowedDeletions: 10 } as unknown as DesiredState,
+        [],
+        [{ kind: "keys", name: "k", folder }],
+      );
+
+    throws(deleteIn("contents"), /until git works/);
+    doesNotThrow(deleteIn("app orders"));
+  });
 });

@@ -1,7 +1,8 @@
-import { deepEqual, rejects } from "assert/strict";
+import { deepEqual, match, rejects } from "assert/strict";
 import { inspectAppTokens } from "../../../../../cli/commands/rotate/app-tokens";
 import type { DeployTarget } from "../../../../../cli/operation/targets";
 import { formatEdit } from "../../../../../cli/project/edit-stack-file";
+import { parseAgentSettings, useFakeCluster } from "../../../../support/fakes/preflight";
 
 /** @param deployed the generations in the state, by application */
 function buildTarget(name: string, deployed: Record<string, number[]>): DeployTarget {
@@ -42,6 +43,26 @@ describe("the rotation of all application tokens", () => {
     deepEqual(await listPhases(servers, buildTarget("blue", { a: [1], b: [2, 3] }), buildTarget("green", { c: [1] })), [
       ["the tokens of b in blue", "", "set apps[1].revokedGeneration to 2"],
     ]);
+  });
+
+  describe("of which only some run in Kubernetes", () => {
+    const cluster = useFakeCluster();
+
+    it("revokes only those whose pods it restarts", async () => {
+      const settings = parseAgentSettings({ apps: [{ name: "on-a-vm" }, { name: "orders", namespace: "shop" }] });
+      const { deployer } = buildTarget("blue", { "on-a-vm": [1], orders: [1] });
+      const deployment = { name: "blue", settings, kubernetes: cluster.access(settings).getKubectlOptions };
+      const target = { deployment, deployer } as unknown as DeployTarget;
+
+      deepEqual(await listPhases(target), [
+        [
+          "the tokens of on-a-vm, orders in blue",
+          "set apps[0].tokenGeneration to 2,set apps[1].tokenGeneration to 2",
+          "set apps[1].revokedGeneration to 1",
+        ],
+      ]);
+      match((await inspectAppTokens([target], false))[0]?.note ?? "", /still valid\. Give on-a-vm its new token/);
+    });
   });
 
   it("fails if there is no application", () => rejects(listPhases(servers), /consul:apps has no application/));
