@@ -80,6 +80,8 @@ export async function createStacks(
     PULUMI_SKIP_CONFIRMATIONS: "true",
   });
 
+  /** Any other stack file comes from `init` or the manual, and must work without the harness's help. */
+  const createdStacks = new Set<string>();
   const getStackFile = (stack: string): string => join(project.workDir, `Pulumi.${stack}.yaml`);
   const formatUp = (stack: string): string => `pulumi up -s ${stack} --yes --skip-preview --non-interactive`;
 
@@ -89,12 +91,14 @@ export async function createStacks(
     workDir: project.workDir,
     env: project.envVars,
     async create(stack, config) {
+      createdStacks.add(stack);
       writeFileSync(getStackFile(stack), stringify({ config: project.withRequiredSettings(config) }));
       await project.expectSuccess(formatStackInit(stack));
     },
     configure(stack, changes) {
       const file = parse(readFileSync(getStackFile(stack), "utf8")) as { config: StackConfig };
-      const config = project.withRequiredSettings({ ...file.config, ...changes });
+      const changed = { ...file.config, ...changes };
+      const config = createdStacks.has(stack) ? project.withRequiredSettings(changed) : changed;
       writeFileSync(getStackFile(stack), stringify({ ...file, config }));
     },
     up: (stack) => project.expectSuccess(formatUp(stack)),

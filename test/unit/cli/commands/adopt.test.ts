@@ -11,7 +11,7 @@ import { planUpgrade } from "../../../../cli/commands/adopt/upgrade-path";
 import { parseGoYaml } from "../../../../cli/project/go-yaml";
 import { formatEscapedJson } from "../../../../cli/report/define-report";
 import { cluster, member, nodeConfig } from "../../../support/fixtures/adopt-fixtures";
-import { getSettingsErrors } from "../../../support/program/settings-errors";
+import { getStackFileErrors } from "../../../support/program/settings-errors";
 import { createTempDir } from "../../../support/runner/temp-dir";
 
 function findPlan(existing: Cluster, way: AdoptionPlan["way"]): AdoptionPlan {
@@ -203,7 +203,7 @@ describe("renderStackFile", () => {
 
   it("is valid as generated for existing servers without encryption or ACLs", () => {
     const insecure = cluster({ config: nodeConfig({ encrypted: false }) });
-    equal(getSettingsErrors(renderSettings(insecure)), "");
+    equal(getStackFileErrors(renderSettings(insecure)), "");
   });
 
   it("fails validation until every placeholder is replaced", () => {
@@ -211,14 +211,14 @@ describe("renderStackFile", () => {
       acls: true,
       config: nodeConfig({ rpcTls: true, https: { port: 8501, exposed: true, verifyIncoming: false } }),
     });
-    const errors = getSettingsErrors(renderSettings(secured)).split("\n");
+    const errors = getStackFileErrors(renderSettings(secured)).split("\n");
     deepEqual(errors.map((line) => line.split(":")[0]).sort(), [
       "servers.caCertificate",
       "servers.gossipKey",
       "servers.managementToken",
     ]);
     match(
-      getSettingsErrors(renderSettings(cluster(), planTakeover)),
+      getStackFileErrors(renderSettings(cluster(), planTakeover)),
       /^gossip\.existingKey: .*\n(.*\n)*servers\.vpcId: /,
     );
   });
@@ -228,7 +228,7 @@ describe("renderStackFile", () => {
     const settings = renderSettings(tls, planTakeover);
     const { legacyTls } = settings.migration as { legacyTls: Record<string, unknown> };
 
-    deepEqual(getSettingsErrors(settings).match(/^migration[\w.]*/gm), ["migration.legacyTls.caBundle"]);
+    deepEqual(getStackFileErrors(settings).match(/^migration[\w.]*/gm), ["migration.legacyTls.caBundle"]);
     match(String(legacyTls.caKey), /^<the CA's private key/);
     deepEqual([legacyTls.verifyIncoming, legacyTls.verifyServerHostname], [true, false]);
   });
@@ -239,8 +239,8 @@ describe("renderStackFile", () => {
 
   it("leaves a placeholder for a TLS setting that it could not read", () => {
     const blind = cluster({ config: undefined, members: [member("one", { tls: true })] });
-    match(getSettingsErrors(renderSettings(blind)), /^servers\.autoEncrypt: /m);
-    match(getSettingsErrors(renderSettings(blind, planTakeover)), /^migration\.legacyTls\.verifyIncoming: /m);
+    match(getStackFileErrors(renderSettings(blind)), /^servers\.autoEncrypt: /m);
+    match(getStackFileErrors(renderSettings(blind, planTakeover)), /^migration\.legacyTls\.verifyIncoming: /m);
   });
 
   it("copies the legacy servers' ACL policy, so that the new ones are not stricter", () => {
