@@ -3,6 +3,7 @@ import { z } from "zod";
 import { isNestedTooDeeply, nestingError } from "../lib/util/nesting";
 import { describeMisplacedKeys } from "./misplaced-keys";
 import { parseDeployedSettings, parseSettings } from "./parse";
+import { addMissingSettings } from "./required";
 import { PlainSettings, schema, Settings } from "./schema";
 import { loadSdk } from "./sdk";
 import { collectWarnings } from "./warnings";
@@ -39,9 +40,18 @@ export function readSettings(config: Readonly<Record<string, string>>, project =
   return parseSettings(input, isSecretSetting, config["alicloud:region"]);
 }
 
-/** Like `readSettings`, for a stack that is deployed. Its config may lack settings that are required for an update. */
-export function readDeployedSettings(config: Readonly<Record<string, string>>): PlainSettings {
-  return parseDeployedSettings(decodeSettings(config, "consul"), isSecretSetting, config["alicloud:region"]);
+/**
+ * Like `readSettings`, for a stack that is deployed. Its config may lack settings that are required for an update.
+ * @param hasCurrentDefaults whether the state shows a release after 0.9.0. The config then lacks a setting only because
+ * someone has edited it since
+ */
+export function readDeployedSettings(
+  config: Readonly<Record<string, string>>,
+  { hasCurrentDefaults = false } = {},
+): PlainSettings {
+  const input = decodeSettings(config, "consul");
+  const completed = hasCurrentDefaults ? addMissingSettings(input) : input;
+  return parseDeployedSettings(completed, isSecretSetting, config["alicloud:region"]);
 }
 
 /** Whether a top-level setting of the running program is secret, or has a secret in it. */

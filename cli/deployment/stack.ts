@@ -3,6 +3,7 @@ import { join } from "path";
 import { parseState, unknownValue } from "../../components/pulumi/decrypted-state";
 import { CloudConfig } from "../../lib/alicloud/config";
 import { listInstanceIds } from "../../lib/update/cluster-state";
+import { deletionProtectionSuffix } from "../../lib/update/resource-names";
 import { formatCommand, packaged } from "../../lib/util/hints";
 import { PulumiError } from "../../lib/util/pulumi-cli";
 import { getNameOfStack } from "../../lib/util/stack-reference";
@@ -224,9 +225,11 @@ export async function readDeployedCluster(
   checkOutputsVersion(stackRef, outputs);
   const clusterId = findClusterId(state, "consul");
   const generations = readDeployedGenerations(state);
+  // Every update since 0.10.0 stores this resource.
+  const hasCurrentDefaults = state.some(({ urn }) => parseUrn(urn).name === `consul${deletionProtectionSuffix}`);
   return {
     project,
-    settings: readDeployedSettings(config),
+    settings: readDeployedSettings(config, { hasCurrentDefaults }),
     pulumiConfig: config,
     cloud: loadCloudConfig(config),
     outputs,

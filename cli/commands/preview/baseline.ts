@@ -56,7 +56,10 @@ function listSinceDestroy(updates: readonly Update[]): readonly Update[] {
 }
 
 /** @returns undefined if the settings are invalid, or if the program sets them in code */
-function parseConfig(config: ConfigValues | undefined, read: typeof readDeployedSettings): PlainSettings | undefined {
+function parseConfig(
+  config: ConfigValues | undefined,
+  read: (config: Record<string, string>) => PlainSettings,
+): PlainSettings | undefined {
   try {
     return read(toProgramConfig(config ?? {}));
   } catch {

@@ -23,12 +23,13 @@ export function readRawSettings(deployment: Deployment): RawSettings {
 }
 
 /**
- * Returns the deployment as it will be after the edits.
+ * Returns the deployment as it will be after edits of `servers` and `gate`.
  * @throws if the edited settings are invalid
  */
 export function createEditedDeployment(deployment: Deployment, raw: RawSettings, edits: readonly Edit[]): Deployment {
-  const settings = parseDeployedSettings(applyEditsToSettings(raw, edits), undefined, deployment.settings.region);
-  return createDeployment({ ...deployment, settings }, deployment.options);
+  const { settings } = deployment;
+  const { servers, gate } = parseDeployedSettings(applyEditsToSettings(raw, edits), undefined, settings.region);
+  return createDeployment({ ...deployment, settings: { ...settings, servers, gate } }, deployment.options);
 }
 
 /** Sets gate.skip. An empty list is removed, and with it a block that has nothing else. */
