@@ -23,7 +23,7 @@ export function collectWarnings(
   const warnings: string[] = [];
 
   // Local servers listen only on loopback, so they are not exposed.
-  if (servers?.platform !== "local") warnings.push(...listVersionWarnings(version));
+  if (servers?.platform !== "local") warnings.push(...listVersionWarnings(version, settings));
 
   if (servers && "extraConfig" in servers) warnings.push(...collectExtraConfigWarnings(servers.extraConfig, "server"));
   if (agents) warnings.push(...collectExtraConfigWarnings(agents.extraConfig, "agent"));

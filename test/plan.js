@@ -230,6 +230,7 @@ const table = {
 
   "local/cluster": { tier: "test" },
   "local/commands": { tier: "test" },
+  "local/server-version": { tier: "test" },
   "local/linearizability": { tier: "test", needs: ["porcupine"] },
   "local/workflows": { tier: "test", needs: ["actionlint"] },
   "unit/docs/shell-blocks": { tier: "test", needs: ["zsh"] },

@@ -18,6 +18,7 @@ import { createInjectionPreflight } from "./injection";
 import { createNamespacePreflight } from "./namespace";
 import { createProtectionPreflight } from "./protection";
 import { createRenamePreflight } from "./rename";
+import { createServerVersionPreflight } from "./server-version";
 import { createTokenPreflight } from "./token";
 import { createTokenRemovalPreflight } from "./token-removal";
 import type { Preflight } from "./update-guard";
@@ -49,6 +50,8 @@ export function listPreflights(
     cluster && createNamespacePreflight(cluster),
     // A rotation would revoke a token that running pods use.
     createTokenPreflight(settings, cluster),
+    // The agents would become too new for servers that the stack does not upgrade.
+    cluster && createServerVersionPreflight(cluster),
     // A create has failed halfway, and only a refresh can resume it.
     createIncompleteCreatePreflight(settings),
     // A change that servers cannot take: another zone (ecs-placement.ts) or type (ecs/rollout.ts), a downgrade or a

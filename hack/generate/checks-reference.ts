@@ -15,7 +15,7 @@ import { formatWithPrettier } from "./prettier";
 export const checksReferenceFile = "docs/reference/checks.md";
 
 const hopDescriptions: Readonly<Record<Hop, string>> = {
-  servers: "Every server is alive, and there is a leader",
+  servers: "Every server is alive, there is a leader, and no agent of 1.19 or later has an older server",
   agents: "Every Ready node has a ready agent",
   "agent-to-servers": "TCP 8300 from agents to each server that is alive",
   gossip: "TCP and UDP 8301 from agents to servers, from a server to agents, and between agents",

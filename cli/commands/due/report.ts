@@ -74,7 +74,7 @@ export async function reportDue(
   const result: DueResult = {
     stack,
     due: due.map(({ message, by, fix = "" }) => ({ what: message, by, remedy: fix })),
-    warnings: [...listVersionWarnings(consulVersion), ...listImageWarnings(settings, now)],
+    warnings: [...listVersionWarnings(consulVersion, settings), ...listImageWarnings(settings, now)],
     window,
     run: window?.open === true && due.some(({ by }) => by === "up"),
     config: installsPatch && component === undefined ? listMergedVersionConfig(settings) : deployedConfig,

@@ -1,6 +1,7 @@
 import { ConsulError, parseResponse } from "../../../lib/consul/api/client";
 import { ports } from "../../../lib/consul/config/node-config";
 import { memberStatus } from "../../../lib/consul/members";
+import { findUnfilteredAnswers, listVersions, upgradeOrderHint } from "../../../lib/consul/versions/health-filter";
 import { formatCommand, formatDocsPath } from "../../../lib/util/hints";
 import { NonRetryableError } from "../../../lib/transport/transport";
 import { explain, Cluster } from "./context";
@@ -12,7 +13,7 @@ export interface Member {
   readonly Addr: string;
   readonly Port: number;
   readonly Status: number;
-  readonly Tags: { readonly role?: string; readonly port?: string };
+  readonly Tags: { readonly role?: string; readonly port?: string; readonly build?: string };
 }
 
 export interface ServerAddress {
@@ -91,6 +92,11 @@ function evaluateServers(
     ...(down.length > 0 ? [`not alive: ${formatNames(down)}`] : []),
   ];
   if (problems.length > 0) return { servers, check: fail("servers", problems.join("; "), fix) };
+
+  const agentVersions = new Set(listVersions(members, "node").values());
+  const [unfiltered] = [...agentVersions].flatMap((version) => findUnfilteredAnswers(version, members) ?? []);
+  if (unfiltered !== undefined) return { servers, check: fail("servers", unfiltered, upgradeOrderHint) };
+
   return { servers, check: pass("servers", `${formatCount(alive.length, "server")} alive, with a leader`) };
 }
 

@@ -37,8 +37,14 @@ const advisories: readonly Advisory[] = [
 /** Reported for 2.0.2 and 2.0.3 (consul#23813). The first release known to have the fix is 2.1.0. */
 const releasesWithoutRaftMetrics = ["2.0.2", "2.0.3", "2.0.4"];
 
+/** The settings that show whether the stack upgrades all servers of its agents. */
+interface ServerSettings {
+  readonly servers?: { readonly platform: string } | undefined;
+  readonly migration?: object | undefined;
+}
+
 /** Returns one line for each reason to upgrade from `version`. Such a version is still accepted. */
-export function listVersionWarnings(version: string): string[] {
+export function listVersionWarnings(version: string, settings: ServerSettings = {}): string[] {
   const faults: string[] = [];
 
   const unfixed = advisories.filter(
@@ -55,6 +61,16 @@ export function listVersionWarnings(version: string): string[] {
     faults.push("exports no Raft or gossip metrics, so the alerts that use them cannot fire");
   }
 
-  const fix = `Upgrade to ${recommendedVersion} (${formatDocsPath("reference/settings.md#choose-a-consul-version")})`;
-  return faults.map((fault) => `consul:version ${version} ${fault}. ${fix}`);
+  return faults.map((fault) => `consul:version ${version} ${fault}. ${formatUpgradeHint(settings)}`);
+}
+
+/** Agents must not be newer than any server. */
+function formatUpgradeHint({ servers, migration }: ServerSettings): string {
+  if (servers?.platform === "existing") {
+    const page = formatDocsPath("operations/existing-servers.md#upgrade-consul");
+    return `Upgrade your servers to ${recommendedVersion} first, and only then consul:version (${page})`;
+  }
+
+  const page = formatDocsPath("reference/settings.md#choose-a-consul-version");
+  return `${migration ? "Finish the migration first. Then upgrade" : "Upgrade"} to ${recommendedVersion} (${page})`;
 }

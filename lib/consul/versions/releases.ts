@@ -98,6 +98,11 @@ export function supportsPolicyBinding(version: string): boolean {
   return isAtLeast(version, "1.18.0");
 }
 
+/** Whether agents ask the servers to leave out unhealthy instances, and whether servers do that. */
+export function filtersHealthOnServers(version: string): boolean {
+  return isAtLeast(version, "1.19.0");
+}
+
 /** Whether agents read feature gates, which requires operator:read on their token. */
 export function agentsReadFeatureGates(version: string): boolean {
   return isAtLeast(version, "2.1.0");

@@ -18,6 +18,14 @@ describe("listVersionWarnings", () => {
     match(getText("1.22.6"), /such as CVE-2026-19113 \(.*token\)\. Upgrade to .*#choose-a-consul-version/);
   });
 
+  it("gives the order if the stack does not upgrade all servers", () => {
+    const [existing = ""] = listVersionWarnings("1.18.2", { servers: { platform: "existing" } });
+    const [migrating = ""] = listVersionWarnings("1.18.2", { servers: { platform: "ecs" }, migration: {} });
+
+    match(existing, /Upgrade your servers to \S+ first, and only then consul:version/);
+    match(migrating, /Finish the migration first\. Then upgrade to/);
+  });
+
   it("names the releases without Raft metrics", () => {
     deepEqual(
       versions.filter((version) => getText(version).includes("no Raft")),
