@@ -3,8 +3,9 @@ import { execFile, spawnSync } from "child_process";
 import { X509Certificate } from "crypto";
 import { once } from "events";
 import { existsSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from "fs";
+import { createServer } from "http";
 import { Agent, get } from "https";
-import { connect } from "net";
+import { AddressInfo, connect } from "net";
 import { join } from "path";
 import { connect as tlsConnect } from "tls";
 import { promisify } from "util";
@@ -352,6 +353,25 @@ describe("a local cluster created by the program", function () {
       }
     } finally {
       await cluster.api("agent-1").put("agent/service/deregister/web");
+    }
+  });
+
+  it("publishes the URL and the status of an HTTP check, but not its page", async () => {
+    const page = createServer((_, response) => response.writeHead(503).end('{"db":"orders@rm-private.example"}'));
+    await once(page.listen(0, "127.0.0.1"), "listening");
+    const url = `http://127.0.0.1:${(page.address() as AddressInfo).port}/health`;
+    await cluster.api("agent-1").put("agent/service/register", { Name: "web", Check: { HTTP: url, Interval: "1s" } });
+
+    try {
+      const output = await cluster.waitFor("the check has not run", async () => {
+        const [check] = await cluster.api("agent-2", null).get<{ Output: string }[]>("health/checks/web");
+        ok(check?.Output, "not yet");
+        return check.Output;
+      });
+      equal(output, `HTTP GET ${url}: 503 Service Unavailable Output: }`);
+    } finally {
+      await cluster.api("agent-1").put("agent/service/deregister/web");
+      page.close();
     }
   });
 

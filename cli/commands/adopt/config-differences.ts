@@ -55,7 +55,6 @@ const commonSettings: readonly Setting[] = [
   ["http_config.block_endpoints", "HTTPBlockEndpoints", [], "only ACLs protect these endpoints"],
   ["http_config.allow_write_http_from", "AllowWriteHTTPFrom", [], "only ACLs restrict who can write"],
   ["disable_http_unprintable_char_filter", "DisableHTTPUnprintableCharFilter", false, "unprintable keys are rejected"],
-  ["check_output_max_size", "CheckOutputMaxSize", 4096, "longer check output is truncated"],
   ["check_update_interval", "CheckUpdateInterval", "5m0s", "check output in the catalog can be that old"],
   ["discard_check_output", "DiscardCheckOutput", false, "new check output wakes blocking queries"],
   ["enable_agent_tls_for_checks", "EnableAgentTLSForChecks", false, "checks that need a client certificate fail"],
@@ -68,6 +67,7 @@ const commonSettings: readonly Setting[] = [
 
 // prettier-ignore
 const agentSettings: readonly Setting[] = [
+  ["check_output_max_size", "CheckOutputMaxSize", 1, "a check's output has neither the HTTP page nor a TTL check's note"],
   ["discovery_max_stale", "DiscoveryMaxStale", "24h0m0s", "catalog and health responses can lag behind the leader"],
   ["http_config.use_cache", "HTTPUseCache", false, "`?cached` requests go to the servers"],
   ["leave_on_terminate", "LeaveOnTerm", false, "a stopped agent's services become critical and are not deregistered"],
@@ -77,6 +77,7 @@ const agentSettings: readonly Setting[] = [
 ];
 
 const serverSettings: readonly Setting[] = [
+  ["check_output_max_size", "CheckOutputMaxSize", 4096, "longer check output is truncated"],
   ["discovery_max_stale", "DiscoveryMaxStale", "0s", "catalog and health requests to a server need a leader"],
   ["session_ttl_min", "SessionTTLMin", "0s", "Consul's default applies, which rejects a session TTL below 10s"],
   ["acl.enable_key_list_policy", "ACLEnableKeyListPolicy", false, "read permission is enough to list keys"],

@@ -311,6 +311,9 @@ function buildAgentConfig(config: AgentConfig, layout: NodeLayout) {
     // three days. CoreDNS caches answers instead (docs/operations/dns.md).
     dns_config: { ...common.dns_config, use_cache: false, cache_max_age: preparedQueryMaxAge },
     discovery_max_stale: maxStale,
+    // Whoever can discover a service can read its checks' output. An HTTP check then has its URL and status, but not the
+    // page, which may name a database's host and user. Consul rejects 0.
+    check_output_max_size: 1,
     // With streaming, one server stop in ten left names unresolvable for up to 7 seconds: a stream that is interrupted
     // as it starts restarts from an empty result.
     use_streaming_backend: false,
