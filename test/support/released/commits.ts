@@ -12,6 +12,7 @@ export const releases = [
   { commit: "c228c951", description: "before a refresh worked with the real provider" },
   { commit: "99aaafc1", description: "before any server could leave a lost zone" },
   { commit: "210f34ed", description: "before the defaults were safe" },
+  { commit: "c9c60663", description: "before tokens were applied without a Job" },
 ] as const;
 
 export const previousRelease: string = (releases.at(-1) ?? releases[0]).commit;
