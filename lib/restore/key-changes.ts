@@ -15,11 +15,13 @@ export interface KeyScope extends ObjectScope {
   readonly liveFile: string;
   /** Restores only the keys with this prefix, and deletes none. */
   readonly prefix: string | undefined;
+  /** Overwrites no key. */
+  readonly onlyMissing?: boolean | undefined;
   readonly owners: Owners;
 }
 
 /** Why a key that differs is left as it is. */
-type Exception = "lock" | "managed" | "not-deleted";
+type Exception = "lock" | "managed" | "not-deleted" | "not-overwritten";
 
 export interface KeyChange extends KeyDifference {
   readonly action: Action | Exception;
@@ -39,6 +41,21 @@ export function isKeyWrite({ action }: KeyChange): boolean {
   return action === "create" || action === "overwrite" || action === "delete";
 }
 
+/**
+ * Returns the deleted keys that are outside the prefix only because of its final slash. A recursive delete of
+ * `config/orders` also removes `config/orders,prod/`, which is a Spring profile, and `config/orders-api/`.
+ */
+export async function listMissingSiblings(scope: KeyScope): Promise<string[]> {
+  const { prefix } = scope;
+  if (!prefix?.endsWith("/")) return [];
+
+  const names: string[] = [];
+  for await (const { key, action } of listKeyChanges({ ...scope, prefix: prefix.slice(0, -1) })) {
+    if (action === "create" && !key.toString().startsWith(prefix)) names.push(key.toString());
+  }
+  return names;
+}
+
 /** Returns the keys that a restore had to write, and that differ from the snapshot in a later one. */
 export async function listUnrestoredKeys(scope: KeyScope, laterFile: string): Promise<string[]> {
   const different = new Set<string>();
@@ -52,13 +69,14 @@ export async function listUnrestoredKeys(scope: KeyScope, laterFile: string): Pr
   return names;
 }
 
-function decide(difference: KeyDifference, { prefix, managed, owners }: KeyScope): KeyChange["action"] {
+function decide(difference: KeyDifference, { prefix, onlyMissing, managed, owners }: KeyScope): KeyChange["action"] {
   const { key, saved, live } = difference;
 
   if (isLock(difference) || isVaultLeaderKey(key.toString(), owners)) return "lock";
   if (managed.has(idOf({ kind: "keys", name: key.toString() }))) return "managed";
   if (saved === undefined) return prefix === undefined ? "delete" : "not-deleted";
-  return live === undefined ? "create" : "overwrite";
+  if (live === undefined) return "create";
+  return onlyMissing ? "not-overwritten" : "overwrite";
 }
 
 /** Whether a key says who holds a lock or a semaphore, as opposed to holding data. */

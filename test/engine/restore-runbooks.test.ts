@@ -67,11 +67,15 @@ describe("the runbooks that restore snapshots", function () {
   it("bring back deleted keys", async () => {
     const page = prod.open("docs/runbooks/key-deleted.md");
     for (const name of ["db", "limits", "flags"]) await putKey(`config/orders/${name}`, "saved");
+    await putKey("config/orders,prod/db", "saved");
     await prod.run("snapshot", "save", "--stack", "prod");
-    await eventually("cannot delete", () => prod.api("consul-1").delete("kv/config/orders/?recurse"));
+    await eventually("cannot delete", () => prod.api("consul-1").delete("kv/config/orders?recurse"));
     for (const name of ["flags", "new"]) await putKey(`config/orders/${name}`, "later");
 
     await page.run("snapshot list");
+    await page.run("--only-missing");
+    equal(await readKey("config/orders/flags"), "later");
+
     const { stdout } = await page.run("restore latest");
     await page.run("kv get");
     equal(await readKey("config/orders/flags"), "saved");

@@ -38,9 +38,22 @@ const createDownload = () =>
     .argument("[snapshot]", snapshotHelp)
     .option("--output <file>", "the file to create; required");
 
+const getHelp = `Print a key's value as it was in a snapshot, or list the keys under a prefix that ends in a slash. \
+Needs no quorum, and keeps no copy of the snapshot.
+
+A pipe or a file gets the value byte for byte, with no line break added. A value that is not UTF-8 needs --json.`;
+
+const createGet = () =>
+  withSourceOptions(createAction("get", ["latest config/orders/db", "20270601T061700Z-consul-1 config/orders/"]))
+    .summary("print a key as it was in a snapshot")
+    .description(getHelp)
+    .argument("<snapshot>", snapshotHelp)
+    .argument("<key>", "a key, or a prefix")
+    .option("--keys", "list the keys that start with <key>, even without a final slash");
+
 const restoreExamples = [
   "latest --dry-run",
-  "20270601T061700Z-consul-1 --kv-prefix config/orders/",
+  "20270601T061700Z-consul-1 --kv-prefix config/orders --only-missing",
   "prod-standby --from oss://example-consul-prod-replica/prod/",
 ];
 
@@ -52,6 +65,7 @@ const createRestore = () =>
     .option("--with-user-tokens", "with --from: also restore the tokens and auth methods that users created")
     .option("--ignore-datacenter", "with --from: accept a snapshot of a datacenter with another name")
     .option("--kv-prefix <prefix>", "only the keys with this prefix; keys created since are kept")
+    .option("--only-missing", "with --kv-prefix: bring back deleted keys, and overwrite none")
     .option("--restore-deleted-acls", "also bring back the tokens, policies and roles deleted since")
     .option("--full-state", "use Consul's own restore, which also rolls back the CA, catalog and sessions");
 
@@ -76,19 +90,22 @@ export function createSnapshotCommand(
     name: ActionName,
     create: () => Command<Args, Options>,
   ) =>
-    defineCommand(create, async ({ args: [operand], options, write }) => {
+    defineCommand(create, async ({ args: [operand, key], options, write }) => {
       const { runAction } = await import("./run");
-      return runAction(name, operand, { ...options, ...overrides }, write);
+      return runAction(name, operand, { ...options, ...overrides, key }, write);
     });
 
   return defineGroup(
     () =>
       new Command("snapshot")
-        .summary("save, list, restore and verify snapshots")
-        .description(`Save, list, restore and verify snapshots. See ${formatDocsPath("operations/snapshots.md")}.`),
+        .summary("save, list, read, restore and verify snapshots")
+        .description(
+          `Save, list, read, restore and verify snapshots. See ${formatDocsPath("operations/snapshots.md")}.`,
+        ),
     [
       define("save", createSave),
       define("list", createList),
+      define("get", createGet),
       define("download", createDownload),
       define("restore", createRestore),
       define("verify", createVerify),

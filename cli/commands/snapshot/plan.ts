@@ -40,6 +40,7 @@ export async function planKeys(snapshot: Snapshot, scope: KeyScope, versions: re
     lock: toAffected([]),
     managed: toAffected([]),
     "not-deleted": toAffected([]),
+    "not-overwritten": toAffected([]),
   };
   const invalid = toAffected([]);
   const owners = new Set<Owner>();
@@ -48,7 +49,9 @@ export async function planKeys(snapshot: Snapshot, scope: KeyScope, versions: re
 
   for await (const change of listKeyChanges(scope)) {
     const name = change.key.toString();
-    addAffected(keys[change.action], name);
+    // Under a prefix, the user decides by their names whether the later edits may be lost.
+    const isLaterEdit = change.action === "overwrite" || change.action === "not-overwritten";
+    addAffected(keys[change.action], name, isLaterEdit && scope.prefix !== undefined ? Infinity : maxExamples);
     if (!isKeyWrite(change)) continue;
 
     for (const owner of listOwnersOf(name, scope.owners)) owners.add(owner);
@@ -64,8 +67,8 @@ export async function planKeys(snapshot: Snapshot, scope: KeyScope, versions: re
   return { ...keys, compressedBytes: Math.round(bytes * ratio), owners: [...owners], invalid, writes };
 }
 
-function addAffected(affected: Affected, name: string): void {
-  if (++affected.count <= maxExamples) affected.examples.push(name);
+function addAffected(affected: Affected, name: string, limit = maxExamples): void {
+  if (++affected.count <= limit) affected.examples.push(name);
 }
 
 export function countKeyWrites({ create, overwrite, delete: deleted }: KeyPlan): number {
@@ -84,6 +87,14 @@ export function formatAffected({ count, examples }: Affected, noun: string, effe
   const names = examples.map((name) => escapeControlCharacters(name, ""));
   if (count > names.length) names.push("…");
   return [`  ${formatCount(count, noun, plural)} ${effect}: ${names.join(", ")}`];
+}
+
+/** Like `formatAffected`, for keys that are all named. Each gets its own line, unless they are few. */
+export function formatAllKeys(keys: Affected, effect: string): string[] {
+  if (keys.count <= maxExamples) return formatAffected(keys, "key", effect);
+
+  const names = keys.examples.map((name) => `    ${escapeControlCharacters(name, "")}`);
+  return [`  ${formatCount(keys.count, "key")} ${effect}:`, ...names];
 }
 
 export function toAffected(names: readonly string[], limit = maxExamples): Affected {

@@ -1,10 +1,12 @@
 // `restore --kv-prefix`: brings back the keys under a prefix. It deletes nothing, and is safe to repeat.
 
-import { KeyScope } from "../../../lib/restore/key-changes";
+import { KeyScope, listMissingSiblings } from "../../../lib/restore/key-changes";
 import { findOwners } from "../../../lib/restore/owners";
 import { listServerVersions } from "../../../lib/snapshots/compatibility";
 import { readKeys } from "../../../lib/snapshots/keys";
+import { shellQuote } from "../../../lib/util/escape";
 import { formatCommand } from "../../../lib/util/hints";
+import { formatStackOptions } from "../../deployment/hints";
 import { PlanOptions } from "../../framework/confirm";
 import { abandonOnAbort } from "../../framework/signals";
 import { Operation } from "../../operation/runner";
@@ -18,53 +20,72 @@ import { captureCluster } from "./capture";
 import { LeaderCluster, waitForCluster } from "./cluster";
 import { formatKeyWarnings } from "./notices";
 import { createOperation, Proposal } from "./operation";
-import { countKeyWrites, formatAffected, formatHeading, KeyPlan, planKeys, toAffected } from "./plan";
+import {
+  Affected,
+  countKeyWrites,
+  formatAffected,
+  formatAllKeys,
+  formatHeading,
+  KeyPlan,
+  planKeys,
+  toAffected,
+} from "./plan";
 import { SnapshotResult } from "./result";
 import { identifyHistory, takeSafetySnapshot } from "./safety";
 import { fetchTarget, Source } from "./source";
 import { verifyKeys } from "./verify-keys";
 
+export interface RestoreKeysOptions extends PlanOptions {
+  readonly onlyMissing?: boolean | undefined;
+}
+
 interface Comparison {
   readonly scope: KeyScope;
   readonly keys: KeyPlan;
+  /** The deleted keys beside the prefix, which this restore does not bring back. */
+  readonly siblings: Affected;
 }
 
 export async function restoreKeys(
   context: SnapshotContext,
   target: string | Source,
   prefix: string,
-  options: PlanOptions,
+  options: RestoreKeysOptions,
 ): Promise<Operation> {
   const snapshot = await fetchTarget(context, target);
-  await checkPrefix(snapshot, prefix);
+  const listCommand = formatListCommand(context, target);
+  await checkPrefix(snapshot, prefix, listCommand);
 
   // What the user confirms is this comparison. A key that changes afterwards fails its check-and-set.
   let comparison: Comparison | undefined;
   return createOperation(context, "restore", async () => {
     const cluster = await waitForCluster(context);
     const fingerprint = await identifyHistory(context, cluster, options);
-    comparison ??= await compare(context, snapshot, prefix, cluster);
+    comparison ??= await compare(context, snapshot, { prefix, onlyMissing: options.onlyMissing }, cluster);
 
-    return propose(context, snapshot, comparison, fingerprint);
+    return propose(context, snapshot, comparison, { fingerprint, listCommand });
   });
 }
 
-async function checkPrefix({ id, file }: Snapshot, prefix: string): Promise<void> {
+function formatListCommand(context: SnapshotContext, target: string | Source): string {
+  const source = typeof target === "object" && "bucket" in target ? ` --from ${target.bucket.url}` : "";
+  return formatCommand("snapshot", `list ${formatStackOptions(context)}${source}`);
+}
+
+async function checkPrefix({ id, file }: Snapshot, prefix: string, listCommand: string): Promise<void> {
   const savedKeys = readKeys(file, prefix);
   const { done } = await savedKeys.next();
   await savedKeys.return(undefined);
   if (!done) return;
 
-  const hint = prefix.startsWith("/")
-    ? "Omit the leading slash"
-    : `Try an older one: \`${formatCommand("snapshot", "list")}\``;
+  const hint = prefix.startsWith("/") ? "Omit the leading slash" : `Try an older one: \`${listCommand}\``;
   throw new Error(`${id} has no key that starts with ${JSON.stringify(prefix)}. ${hint}`);
 }
 
 async function compare(
   context: SnapshotContext,
   snapshot: Snapshot,
-  prefix: string,
+  selection: Pick<KeyScope, "prefix" | "onlyMissing">,
   cluster: LeaderCluster,
 ): Promise<Comparison> {
   const live = await captureCluster(context, cluster);
@@ -72,7 +93,7 @@ async function compare(
   const scope = {
     savedFile: snapshot.file,
     liveFile: live.file,
-    prefix,
+    ...selection,
     isOwn,
     managed: new Set<string>(),
     owners: findOwners(live.summary),
@@ -80,31 +101,51 @@ async function compare(
 
   const keys = await planKeys(snapshot, scope, listServerVersions(live.summary, context.settings.version));
   await checkCopyLimit(context, keys.compressedBytes);
-  return { scope, keys };
+  return { scope, keys, siblings: toAffected(await listMissingSiblings(scope), Infinity) };
 }
 
 function propose(
   context: SnapshotContext,
   snapshot: Snapshot,
-  { scope, keys }: Comparison,
-  fingerprint: string,
+  { scope, keys, siblings }: Comparison,
+  { fingerprint, listCommand }: { fingerprint: string; listCommand: string },
 ): Proposal | SnapshotResult {
   const { id, warnings } = snapshot;
-  const { prefix } = scope;
-  const changes = { deletedSince: keys.create, changedSince: keys.overwrite, createdSince: keys["not-deleted"] };
+  const { prefix = "", onlyMissing = false } = scope;
+  const changedSince = onlyMissing ? keys["not-overwritten"] : keys.overwrite;
+  const changes = { deletedSince: keys.create, changedSince, createdSince: keys["not-deleted"] };
   const json = {
     id,
     prefix,
-    plan: { keys: changes, locks: keys.lock, owners: keys.owners, invalidKeys: keys.invalid },
+    onlyMissing,
+    plan: {
+      keys: changes,
+      deletedBesidePrefix: siblings,
+      locks: keys.lock,
+      owners: keys.owners,
+      invalidKeys: keys.invalid,
+    },
     warnings,
   };
 
   const what = `the keys of ${context.name} that start with ${JSON.stringify(prefix)}`;
   const lockLines = formatAffected(keys.lock, "key", "of locks or semaphores will be left alone");
+  const changedLines = formatAllKeys(changedSince, `changed since will be ${onlyMissing ? "kept" : "overwritten"}`);
+  const widerRestore = `To bring back the keys beside the prefix, pass --kv-prefix ${shellQuote(prefix.slice(0, -1))}.`;
+  const siblingLines =
+    siblings.count === 0 ? [] : [...formatAllKeys(siblings, "beside the prefix will stay deleted"), widerRestore];
+
   if (countKeyWrites(keys) === 0) {
     const exception = lockLines.length > 0 ? ", except for locks" : "";
-    const lines = [`Nothing to restore: the cluster has all of ${what} as they are in ${id}${exception}.`];
-    return { exitCode: 0, lines: [...lines, ...lockLines], json: { ok: true, changed: false, ...json } };
+    const hint = `If the mistake was made before this snapshot was taken, pass an older ID from \`${listCommand}\`.`;
+    const lines = [
+      `Nothing to restore: the cluster has all of ${what} ${onlyMissing ? "and" : "as they"} are in ${id}${exception}.`,
+      ...changedLines,
+      ...lockLines,
+      ...siblingLines,
+      hint,
+    ];
+    return { exitCode: 0, lines, json: { ok: true, changed: false, ...json, hint } };
   }
 
   async function apply(signal: AbortSignal): Promise<SnapshotResult> {
@@ -115,12 +156,14 @@ function propose(
     const [skipped, failed] = [toAffected(result.skipped), toAffected(result.failed)];
     const restored = countKeyWrites(keys) - skipped.count - failed.count;
     const ok = skipped.count + failed.count === 0;
+    const skipHint = onlyMissing ? "" : ". Run the command again to overwrite";
     return {
       exitCode: ok ? 0 : 1,
       lines: [
         `Restored ${formatCount(restored, "key")} from ${id}. Safety snapshot: ${safetyId}`,
-        ...formatAffected(skipped, "key", "changed after the plan and kept. Run the command again to overwrite"),
+        ...formatAffected(skipped, "key", `changed after the plan and kept${skipHint}`),
         ...formatAffected(failed, "key", "could not be written"),
+        ...(siblings.count === 0 ? [] : [widerRestore]),
         ...result.warnings.map((warning) => `Warning: ${warning}`),
       ],
       json: {
@@ -139,10 +182,12 @@ function propose(
   const lines = [
     ...formatHeading(what, snapshot),
     ...formatAffected(keys.create, "key", "will be brought back"),
-    ...formatAffected(keys.overwrite, "key", "changed since will be overwritten"),
+    ...changedLines,
     ...formatAffected(keys["not-deleted"], "key", "created since will be kept"),
     ...lockLines,
+    ...siblingLines,
     ...formatKeyWarnings(keys),
+    ...(keys.overwrite.count > 0 ? ["To keep the keys that changed since, pass --only-missing."] : []),
     "The writes are not atomic. A key that changes after this plan is kept.",
   ];
   return { lines, question: "Restore these keys?", json, fingerprint, apply };

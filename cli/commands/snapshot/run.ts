@@ -6,13 +6,14 @@ import { formatOutput, showProgress } from "../../framework/output";
 import { interruptedExitCode, waitForInterrupt } from "../../framework/signals";
 import { Operation, runOperation, RunOptions } from "../../operation/runner";
 import { createSnapshotContext, SnapshotContext } from "../../snapshots/context";
-import { fetchSnapshot, isFileOperand, openSnapshotFile } from "../../snapshots/select";
+import { fetchSnapshot, isFileOperand, openSnapshotFile, Snapshot } from "../../snapshots/select";
 import { Workspace } from "../../snapshots/workspace";
 import { acceptLoss } from "./accept-loss";
 import { download } from "./download";
+import { get } from "./get";
 import { list, reportInventory } from "./list";
 import { restore, RestoreOptions } from "./restore";
-import { restoreKeys } from "./restore-keys";
+import { restoreKeys, RestoreKeysOptions } from "./restore-keys";
 import { SnapshotResult } from "./result";
 import { save } from "./save";
 import { saveStale } from "./save-stale";
@@ -21,13 +22,16 @@ import { rejectStackOperand } from "./stack-operand";
 import { verify } from "./verify";
 import { BackupsOptions, verifyBackups } from "./verify-backups";
 
-export interface ActionOptions extends BackupsOptions, RunOptions, RestoreOptions, SourceOptions {
+export interface ActionOptions extends BackupsOptions, RunOptions, RestoreOptions, RestoreKeysOptions, SourceOptions {
   readonly from?: string | undefined;
   readonly stack?: string | undefined;
   readonly output?: string | undefined;
   readonly backups?: boolean | undefined;
   readonly stale?: boolean | undefined;
   readonly kvPrefix?: string | undefined;
+  /** The second argument of `get`. */
+  readonly key?: string | undefined;
+  readonly keys?: boolean | undefined;
 }
 
 /** An action that changes the cluster returns its operation. */
@@ -52,6 +56,11 @@ const actions = {
     return reportInventory(await listSource(source));
   },
 
+  get: async (operand = "latest", options, workspace) => {
+    const { snapshot } = await openSnapshot(operand, options, workspace);
+    return get(snapshot, options.key ?? "", options);
+  },
+
   download: async (operand = "latest", options, workspace) => {
     if (!options.output) throw new UsageError("download needs --output FILE");
     return download(await connect(options, workspace), operand, options.output);
@@ -70,21 +79,13 @@ const actions = {
 
   verify: async (operand = "latest", options, workspace) => {
     checkVerifyArguments(operand, options);
-    const { backups, from, stack } = options;
+    const { backups, stack } = options;
     if (backups) {
       return verifyBackups(await resolveAndPrintStack(undefined, stack), options, workspace).catch(throwAsUsageError);
     }
 
-    if (from !== undefined) {
-      const { source, deployment } = await openSourceWithoutServers(from, options);
-      return verify(await fetchFromSource(source, workspace, { operand }), workspace, deployment?.settings);
-    }
-
-    // A file can be verified without a stack, also when the Pulumi state is lost.
-    if (stack === undefined && isFileOperand(operand)) return verify(await openSnapshotFile(operand), workspace);
-
-    const context = await connect(options, workspace);
-    return verify(await fetchSnapshot(context, operand), workspace, context.settings);
+    const { snapshot, deployment } = await openSnapshot(operand, options, workspace);
+    return verify(snapshot, workspace, deployment?.settings);
   },
 
   "accept-loss": async (_, options, workspace) => acceptLoss(await connect(options, workspace)),
@@ -95,6 +96,7 @@ export type ActionName = keyof typeof actions;
 /** Of the actions whose operand is a snapshot. */
 const usages: Readonly<Partial<Record<ActionName, string>>> = {
   save: "save",
+  get: "get SNAPSHOT KEY",
   download: "download --output FILE",
   restore: "restore SNAPSHOT",
   verify: "verify",
@@ -121,12 +123,35 @@ export async function runAction(
     }
     if ("plan" in result) return await runOperation(result, options, write);
 
-    write(formatOutput(options.json ? [JSON.stringify(result.json, null, 2)] : result.lines));
+    write(formatResult(result, options));
     return result.exitCode;
   } finally {
     await workspace.close();
     finished.abort();
   }
+}
+
+function formatResult({ lines, json, raw }: SnapshotResult, options: ActionOptions): string {
+  if (options.json) return formatOutput([JSON.stringify(json, null, 2)]);
+  return raw === undefined || process.stdout.isTTY ? formatOutput(lines) : raw;
+}
+
+/** Fetches a snapshot for an action that only reads it. */
+async function openSnapshot(
+  operand: string,
+  options: ActionOptions,
+  workspace: Workspace,
+): Promise<{ snapshot: Snapshot; deployment?: Deployment | undefined }> {
+  if (options.from !== undefined) {
+    const { source, deployment } = await openSourceWithoutServers(options.from, options);
+    return { snapshot: await fetchFromSource(source, workspace, { operand }), deployment };
+  }
+
+  // A file can be read without a stack, also when the Pulumi state is lost.
+  if (options.stack === undefined && isFileOperand(operand)) return { snapshot: await openSnapshotFile(operand) };
+
+  const context = await connect(options, workspace);
+  return { snapshot: await fetchSnapshot(context, operand), deployment: context };
 }
 
 /** A stack supplies only the credentials, the region and the Consul version. */
@@ -165,6 +190,9 @@ function checkRestoreArguments(operand: string | undefined, options: ActionOptio
   // The selected stack may well be the source.
   if (from !== undefined && (operand === "latest" || (operand ?? stack) === undefined)) {
     throw new UsageError("name the stack to restore into: snapshot restore STACK --from SOURCE");
+  }
+  if (options.onlyMissing && kvPrefix === undefined) {
+    throw new UsageError("--only-missing restores only keys, so it needs --kv-prefix PREFIX");
   }
   if (kvPrefix !== undefined && (restoreDeletedAcls || fullState)) {
     throw new UsageError(

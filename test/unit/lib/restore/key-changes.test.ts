@@ -1,7 +1,7 @@
 import { deepEqual } from "assert/strict";
 import { writeFileSync } from "fs";
 import { join } from "path";
-import { listKeyChanges } from "../../../../lib/restore/key-changes";
+import { KeyScope, listKeyChanges, listMissingSiblings } from "../../../../lib/restore/key-changes";
 import { recordTypes } from "../../../../lib/snapshots/archive";
 import { buildSnapshot } from "../../../support/fixtures/snapshot-file";
 import { useTempDir } from "../../../support/runner/temp-dir";
@@ -9,12 +9,16 @@ import { useTempDir } from "../../../support/runner/temp-dir";
 describe("listKeyChanges", () => {
   const directory = useTempDir();
 
-  async function listActions(saved: Buffer, live: Buffer, prefix?: string): Promise<string[]> {
+  function createScope(saved: Buffer, live: Buffer, prefix?: string): KeyScope {
     const [savedFile, liveFile] = [join(directory, "saved"), join(directory, "live")];
     writeFileSync(savedFile, saved);
     writeFileSync(liveFile, live);
 
-    const changes = listKeyChanges({ savedFile, liveFile, prefix, isOwn: true, managed: new Set(), owners: new Map() });
+    return { savedFile, liveFile, prefix, isOwn: true, managed: new Set(), owners: new Map() };
+  }
+
+  async function listActions(saved: Buffer, live: Buffer, prefix?: string, onlyMissing = false): Promise<string[]> {
+    const changes = listKeyChanges({ ...createScope(saved, live, prefix), onlyMissing });
     const actions: string[] = [];
     for await (const { action, key } of changes) actions.push(`${action} ${key.toString()}`);
     return actions;
@@ -26,6 +30,21 @@ describe("listKeyChanges", () => {
 
     deepEqual(await listActions(saved, live), ["overwrite app/a", "delete app/b", "create other"]);
     deepEqual(await listActions(saved, live, "app/"), ["overwrite app/a", "not-deleted app/b"]);
+  });
+
+  it("overwrites nothing if only missing keys are restored, not even an empty value", async () => {
+    const saved = buildSnapshot({ "app/a": "old", "app/b": "old" });
+    const live = buildSnapshot({ "app/a": "" });
+
+    deepEqual(await listActions(saved, live, "app/", true), ["not-overwritten app/a", "create app/b"]);
+  });
+
+  it("finds the deleted keys that a prefix misses only because of its slash", async () => {
+    const saved = buildSnapshot({ app: "", "app,prod/a": "", "app-edited": "", "app/a": "", apps: "", other: "" });
+    const live = buildSnapshot({ "app-edited": "new" });
+
+    deepEqual(await listMissingSiblings(createScope(saved, live, "app/")), ["app", "app,prod/a", "apps"]);
+    deepEqual(await listMissingSiblings(createScope(saved, live, "app")), []);
   });
 
   it("leaves a key with its holder, although it had none when it was saved", async () => {
