@@ -7,6 +7,7 @@ import { Finding, withRunbook } from "../report/finding";
 import type { AddOnHealth } from "./add-ons/add-ons";
 import { findAgentProblems } from "./cluster/agents";
 import { estimateCreationTime, Expiration, findKeyProblems } from "./cluster/keys";
+import { listMaintenanceToDos, MaintenanceMode } from "./cluster/maintenance-mode";
 import { findPeerProblems, listPeersToConnect, PeerStatus } from "./cluster/peers";
 import type { QueryResults } from "./cluster/query";
 import type { RemovedNodes } from "./cluster/removed-nodes";
@@ -25,6 +26,8 @@ export interface Observations extends QueryResults {
   readonly injection: AddOnHealth;
   readonly removedNodes: RemovedNodes;
   readonly orphanedAclObjects: readonly string[];
+  /** Undefined without quorum. */
+  readonly maintenanceMode: MaintenanceMode | undefined;
   /** The differences between the catalog and the pods. */
   readonly registrations: readonly string[];
 }
@@ -145,6 +148,13 @@ export const problemChecks: readonly ProblemCheck[] = [
 
 /** Pending work, and what could not be checked. These do not affect the health. */
 export const toDoChecks: readonly Finder[] = [
+  // Nodes and instances in maintenance mode (cluster/maintenance-mode.ts)
+  ({ namedStack, observed: { maintenanceMode = [], servers } }) =>
+    listMaintenanceToDos(
+      maintenanceMode,
+      servers.map(({ name }) => name),
+      namedStack,
+    ),
   // Peers that are not connected yet (cluster/peers.ts)
   ({ stack, peers }) => listPeersToConnect(stack, peers),
   // Unfinished rotations (cluster/rotations.ts)

@@ -6,6 +6,7 @@ import type { Observations } from "./checks";
 import { queryControllers } from "./add-ons/controller";
 import { evaluateHealth, Status } from "./evaluate";
 import { queryInjection } from "./add-ons/injection";
+import { queryMaintenanceMode } from "./cluster/maintenance-mode";
 import { queryOrphanedAclObjects } from "./cluster/orphaned-acl-objects";
 import { queryServers } from "./cluster/query";
 import { queryRegistrations } from "./applications/query-registrations";
@@ -50,6 +51,7 @@ async function observe(deployment: Deployment, servers: Deployment, now: () => D
   const { migration } = servers.settings;
   const hasAcls = migration === undefined || areAclsEnabled(migration);
   const orphanedAclObjects = hasQuorum && hasAcls ? queryOrphanedAclObjects(servers) : [];
+  const maintenanceMode = hasQuorum ? queryMaintenanceMode(servers.consul) : undefined;
 
   return {
     ...responses,
@@ -60,6 +62,7 @@ async function observe(deployment: Deployment, servers: Deployment, now: () => D
     injection: await injection,
     rollout: await rollout,
     orphanedAclObjects: await orphanedAclObjects,
+    maintenanceMode: await maintenanceMode,
     registrations: hasQuorum ? await queryRegistrations(deployment, servers) : [],
   };
 }

@@ -2,6 +2,7 @@ import type { Stack } from "../deployment/stack";
 import { Finding, withRunbook } from "../report/finding";
 import { Evidence, Observations, problemChecks, ProblemCheck, toDoChecks } from "./checks";
 import { Expiration, listKeys } from "./cluster/keys";
+import type { MaintenanceMode } from "./cluster/maintenance-mode";
 import type { PeerStatus } from "./cluster/peers";
 import type { AgentSummary } from "./cluster/query";
 import type { QuorumState } from "./cluster/quorum";
@@ -45,6 +46,8 @@ export interface Status {
   /** Undefined unless consul:peers has an entry. */
   readonly peers?: readonly PeerStatus[] | undefined;
   readonly agents: AgentSummary | { readonly problem: string };
+  /** The nodes and instances in maintenance mode. Undefined without quorum. */
+  readonly maintenanceMode?: MaintenanceMode | undefined;
 }
 
 /**
@@ -110,6 +113,7 @@ export function evaluateHealth(
     ...(replica && { replica }),
     ...(peers.length > 0 && { peers }),
     agents,
+    maintenanceMode: observed.maintenanceMode,
   };
   return { status, findings: problems };
 }

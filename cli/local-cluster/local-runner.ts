@@ -16,11 +16,16 @@ export function createLocalRunner(
   return (hosts, command, seconds = 60) =>
     runOnEachHost(hosts, ({ name }) => {
       const address = servers.find((server) => server.name === name)?.address ?? "";
-      const env = {
-        PATH: process.env.PATH,
-        CONSUL_HTTP_ADDR: `http://${address}:${ports.http}`,
-        CONSUL_HTTP_TOKEN_FILE: resolve(tokenFile),
-      };
+      const env = buildLocalEnvironment(address, tokenFile);
       return execute("sh", [], { input: renderPlainCommand(command), seconds, env });
     });
+}
+
+/** The environment of a script that queries the local node at an address. */
+export function buildLocalEnvironment(address: string, tokenFile: string): NodeJS.ProcessEnv {
+  return {
+    PATH: process.env.PATH,
+    CONSUL_HTTP_ADDR: `http://${address}:${ports.http}`,
+    CONSUL_HTTP_TOKEN_FILE: resolve(tokenFile),
+  };
 }

@@ -65,6 +65,7 @@ export const scriptPaths = [
   "remote/diagnostics/journal.sh",
   "remote/diagnostics/leader.sh",
   "remote/diagnostics/log-store.sh",
+  "remote/diagnostics/monitor.sh",
   "remote/diagnostics/peerings.sh",
   "remote/diagnostics/reboot-required.sh",
   "remote/diagnostics/status.sh",

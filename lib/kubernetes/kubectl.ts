@@ -9,6 +9,7 @@ import { getPluginCredential } from "./credential-plugin";
 import { ConnectOptions, findActiveContext, findKubeconfigFile, listDefaultKubeconfigs } from "./kubeconfig";
 import type { Pod } from "./pod";
 import { execute } from "../transport/execute";
+import { streamLines, StreamOptions } from "../transport/stream";
 
 export interface KubectlOptions extends ConnectOptions {
   readonly namespace: string;
@@ -177,6 +178,21 @@ export async function addEphemeralContainer(cluster: KubectlOptions, pod: Pod, c
 /** Runs a script in the container "consul". It is sent on standard input, so it may contain secrets. */
 export function execScript(cluster: KubectlOptions, pod: string, script: string, seconds: number): Promise<string> {
   return run(cluster, ["exec", "-i", pod, "-c", "consul", "--", "sh"], { input: script, seconds });
+}
+
+/** Like `execScript`, for a script that runs until its standard input ends. It is an argument, so it is not secret. */
+export async function streamScript(
+  cluster: KubectlOptions,
+  pod: string,
+  script: string,
+  options: StreamOptions,
+): Promise<void> {
+  const { args, env, cleanUp } = await prepareKubectl(cluster);
+  try {
+    await streamLines("kubectl", [...args, "exec", "-i", pod, "-c", "consul", "--", "sh", "-c", script], env, options);
+  } finally {
+    cleanUp();
+  }
 }
 
 /** Reads the log of the container "consul". Each line starts with its time. */

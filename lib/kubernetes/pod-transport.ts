@@ -10,6 +10,8 @@ interface PodSummary {
   readonly name: string;
   readonly status: string;
   readonly isReady: boolean;
+  readonly node: string | undefined;
+  readonly nodeAddress: string | undefined;
   readonly error: string | undefined;
 }
 
@@ -83,6 +85,13 @@ export function createAgentTransport(
   };
 }
 
+/** Lists the agent pods that have a node. A host has the pod's name as its ID, and the node's as its name. */
+export async function listAgentPods(cluster: KubectlOptions): Promise<{ host: Host; address: string }[]> {
+  return (await listPods(cluster, "agent")).flatMap(({ name, status, node, nodeAddress = "" }) =>
+    node === undefined ? [] : [{ host: { id: name, name: node, status }, address: nodeAddress }],
+  );
+}
+
 async function listPods(cluster: KubectlOptions, component: "server" | "agent"): Promise<PodSummary[]> {
   const selector = `app.kubernetes.io/name=consul,app.kubernetes.io/component=${component}`;
   const pods = await requireAccess(cluster, kubectl.listPods(cluster, selector));
@@ -90,6 +99,8 @@ async function listPods(cluster: KubectlOptions, component: "server" | "agent"):
     name: pod.metadata.name,
     status: getConsulStatus(pod),
     isReady: isPodReady(pod),
+    node: pod.spec.nodeName,
+    nodeAddress: pod.status.hostIP,
     error: explainNotRunning(pod),
   }));
 }

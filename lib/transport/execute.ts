@@ -24,6 +24,12 @@ export class ExitError extends Error {
   }
 }
 
+/** Empty if the program has printed no error. */
+export function findLastErrorLine(stderr: string): string {
+  const lines = stderr.trim().split("\n");
+  return lines.findLast((line) => !kubectlExitNotice.test(line)) ?? lines.at(-1) ?? "";
+}
+
 /**
  * Runs a program and returns its standard output.
  * @throws the last line of its standard error, if it fails
@@ -37,9 +43,7 @@ export function execute(
     if (error.code === "ENOENT") return `${file} is not on PATH`;
     if (error.killed) return `timed out after ${seconds} s`;
 
-    const lines = stderr.trim().split("\n");
-    const lastLine = lines.findLast((line) => !kubectlExitNotice.test(line)) ?? lines.at(-1) ?? "";
-    return lastLine === "" ? error.message : lastLine;
+    return findLastErrorLine(stderr) || error.message;
   }
 
   function createError(error: ExecFileException, stderr: string): Error {

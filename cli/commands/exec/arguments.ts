@@ -1,6 +1,6 @@
 // What `exec` needs to know about a Consul command line. The arguments themselves are never changed.
 
-import { formatCommand } from "../../../lib/util/hints";
+import { formatCommand, formatDocsPath } from "../../../lib/util/hints";
 import { UsageError } from "../../framework/command";
 
 export interface CommandLine {
@@ -13,11 +13,15 @@ export interface CommandLine {
 /** The flags whose value Consul reads from standard input if it is `-`, or from a file if it is `@FILE`. */
 const dataFlag = /^--?(?:rules|config|filter|filename|from-token|kubernetes-ca-cert|f)=(.*)$/s;
 
-/**
- * Parses `[STACK] [--] consul ARGUMENT...`.
- * @param server the value of --server
- */
-export function parseCommandLine(words: readonly string[], server: string | undefined): CommandLine {
+/** The options that say where the command runs, and with which token. */
+export interface Placement {
+  readonly server?: string | undefined;
+  readonly node?: string | undefined;
+  readonly asService?: string | undefined;
+}
+
+/** Parses `[STACK] [--] consul ARGUMENT...`. */
+export function parseCommandLine(words: readonly string[], { server, node, asService }: Placement): CommandLine {
   const hasStack = words[0] !== "consul";
   const [program, ...args] = hasStack ? words.slice(words[1] === "--" ? 2 : 1) : words;
 
@@ -30,6 +34,14 @@ export function parseCommandLine(words: readonly string[], server: string | unde
   if (args[0] === "leave" && server === undefined) {
     throw new UsageError("`consul leave` removes the server that it runs on. Choose that server with --server");
   }
+  if (args[0] === "maint" && (server ?? node) === undefined && !args.some((arg) => /^--?h(elp)?$/.test(arg))) {
+    throw new UsageError(
+      "`consul maint` acts only on the node that it runs on. Choose an agent with --node, or a server with --server. " +
+        `See ${formatDocsPath("operations/on-call.md#take-an-instance-out-of-rotation")}`,
+    );
+  }
+  if (asService !== undefined && node === undefined) throw new UsageError("--as-service applies only with --node");
+
   return { stack: hasStack ? words[0] : undefined, args };
 }
 

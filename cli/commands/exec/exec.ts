@@ -1,14 +1,17 @@
 import { randomUUID } from "crypto";
+import { shellQuote } from "../../../lib/util/escape";
+import { findAgent } from "../../deployment/agents";
 import { Deployment, openServersDeployment } from "../../deployment/deployment";
-import { findRunningHost } from "../../deployment/servers/hosts";
+import { describeStoppedHost, findRunningHost } from "../../deployment/servers/hosts";
 import { showProgress } from "../../framework/output";
+import { obtainAgentToken } from "./agent-token";
+import type { Placement } from "./arguments";
 import { InputOptions, readInput } from "./input";
 import { Job, JobReport, removeJob, runJob, stopJob } from "./job";
 import { CapturedOutput, captureOutput, printOutput, saveFile, StandardStreams, writeTo } from "./output";
 import { selectServer } from "./select-server";
 
-export interface ExecOptions extends InputOptions {
-  readonly server?: string | undefined;
+export interface ExecOptions extends InputOptions, Placement {
   /** In seconds. */
   readonly timeout: number;
 }
@@ -38,7 +41,7 @@ const duplicateSignalMs = 1000;
 const checkFirst = "It may have taken effect: check before you run it again";
 
 /**
- * Reads the input and selects a server. Runs nothing of the user's yet.
+ * Reads the input and selects a server or an agent. Runs nothing of the user's yet.
  * @param args the arguments after `consul`
  */
 export async function prepareExec(
@@ -47,19 +50,26 @@ export async function prepareExec(
   options: ExecOptions,
   { stdin }: StandardStreams,
 ): Promise<Job> {
-  const { servers } = await openServersDeployment(deployment);
-  const input = await readInput(args, options, stdin);
+  const { server, node, asService, timeout } = options;
+  const serversDeployment = await openServersDeployment(deployment);
+  const job = { id: randomUUID(), input: await readInput(args, options, stdin), timeoutSeconds: timeout };
 
-  const { server } = options;
-  const host = server === undefined ? await selectServer(servers) : await findRunningHost(servers, server);
+  if (node === undefined) {
+    const { servers } = serversDeployment;
+    const host = server === undefined ? await selectServer(servers) : await findRunningHost(servers, server);
+    return { ...job, shell: servers.runScript, host, command: [servers.getConsulBinary(), ...args] };
+  }
 
+  const agent = await findAgent(deployment, serversDeployment, node);
+  if (agent.host.status !== "Running") throw new Error(`the agent on ${describeStoppedHost(agent.host)}`);
+
+  const token = await obtainAgentToken(serversDeployment, asService, timeout);
+  const setToken = `unset CONSUL_HTTP_TOKEN_FILE; export CONSUL_HTTP_TOKEN=${shellQuote(token)}`;
   return {
-    id: randomUUID(),
-    shell: servers.runScript,
-    host,
-    command: [servers.getConsulBinary(), ...args],
-    input,
-    timeoutSeconds: options.timeout,
+    ...job,
+    shell: (host, script, seconds) => agent.runScript(host, `${setToken}\n${script}`, seconds),
+    host: agent.host,
+    command: [agent.consulBinary, ...args],
   };
 }
 

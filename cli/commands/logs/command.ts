@@ -1,12 +1,17 @@
-import { Command } from "@commander-js/extra-typings";
+import { Command, Option } from "@commander-js/extra-typings";
+import { formatCommand } from "../../../lib/util/hints";
 import type { DeploymentOptions } from "../../deployment/deployment";
-import { defineCommand, formatExamples, Subcommand, throwAsUsageError } from "../../framework/command";
-import { resolveAndPrintStack, withDeploymentOptions, withStackArgument } from "../../framework/options";
+import { defineCommand, formatExamples, Subcommand, throwAsUsageError, UsageError } from "../../framework/command";
+import { resolveAndPrintStack, withDeploymentOptions } from "../../framework/options";
 import { waitForInterrupt } from "../../framework/signals";
-import { defaultLines, parseLines, parseSince, parseUnit } from "./options";
+import type { LogsOptions } from "./logs";
+import { defaultLines, levels, parseDuration, parseLines, parseSince, parseUnit } from "./options";
 
 const description = `Print the log of a server: its journal on ECS, its pod's log on Kubernetes, or its log file in a \
 local cluster. Works while Consul is down or restarting. Read-only.
+
+With --node, print the log of that node's agent. Add --level to follow it at that level, without a restart. At debug, \
+the agent logs each request with its client's address.
 
 Secrets are redacted as in a debug bundle. No route into the VPC is needed.`;
 
@@ -16,9 +21,32 @@ const examples = formatExamples(
     "consul-alicloud logs consul-1 --since 2h --follow",
     "consul-alicloud logs consul-2 --unit consul-snapshot --lines 20",
     "consul-alicloud logs consul-server-0 --previous --json",
+    "consul-alicloud logs --node cn-hangzhou.10.0.0.7 --since 10m",
+    "consul-alicloud logs --node cn-hangzhou.10.0.0.7 --level debug --duration 30s",
   ],
   "Exit code: 0 if the log was read, 2 if it could not be read, 130 after Ctrl-C.",
 );
+
+/** Parses `[STACK] SERVER`, or `[STACK]` with --node. @returns the name of the server or the node */
+function parseOperands(
+  [first, second]: readonly [string | undefined, string | undefined],
+  { node, level, duration }: LogsOptions,
+): { stack: string | undefined; name: string } {
+  if (duration !== undefined && level === undefined) throw new UsageError("--duration applies only with --level");
+
+  if (node !== undefined) {
+    if (second !== undefined) throw new UsageError("pass either a server or --node");
+    return { stack: first, name: node };
+  }
+
+  if (first === undefined) throw new UsageError("name a server, or pass --node NODE for an agent");
+  const name = second ?? first;
+  if (level !== undefined) {
+    const monitor = formatCommand("exec", `--server ${name} --timeout 30 -- consul monitor -log-level ${level}`);
+    throw new UsageError(`--level applies only with --node. For a server, run \`${monitor}\``);
+  }
+  return { stack: second === undefined ? undefined : first, name };
+}
 
 /**
  * @param cloud replaces the ECS API in tests
@@ -27,10 +55,19 @@ const examples = formatExamples(
 export function createLogsCommand(cloud?: DeploymentOptions["cloud"], waitForStop = waitForInterrupt): Subcommand {
   return defineCommand(
     () =>
-      withDeploymentOptions(withStackArgument(new Command("logs"), ["<server>"]))
-        .summary("print the log of a server")
+      withDeploymentOptions(new Command("logs"))
+        .summary("print the log of a server or an agent")
+        .usage("[options] [stack] <server> | [options] [stack] --node <node>")
         .description(description)
-        .argument("<server>", "name of the server, as shown by status")
+        .argument("[stack]", "same as --stack")
+        .argument("[server]", "name of the server, as shown by status")
+        .option("--node <node>", "in place of a server: the name or address of an agent's node")
+        .addOption(
+          new Option("--level <level>", "with --node: follow new lines at this level")
+            .choices(levels)
+            .conflicts(["lines", "since", "previous"]),
+        )
+        .option("--duration <time>", "with --level: stop after this time, such as 30s (default: 1h)", parseDuration)
         .option(
           "-n, --lines <count>",
           `print the last lines (default: ${defaultLines}, or all with --since)`,
@@ -49,14 +86,15 @@ export function createLogsCommand(cloud?: DeploymentOptions["cloud"], waitForSto
         .option("--json", "print one JSON object per line")
         .addHelpText("after", examples),
 
-    async ({ args: [server], options, write }) => {
-      const stack = await resolveAndPrintStack(undefined, options.stack);
+    async ({ args, options, write }) => {
+      const { stack: stackArgument, name } = parseOperands(args, options);
+      const stack = await resolveAndPrintStack(stackArgument, options.stack);
       const { openDeployment } = await import("../../deployment/deployment");
       const { printLogs } = await import("./logs");
 
       const stop = new AbortController();
       const printing = openDeployment(stack, { ...options, cloud })
-        .then((deployment) => printLogs(deployment, server, options, write, stop.signal))
+        .then((deployment) => printLogs(deployment, name, options, write, stop.signal))
         .catch(throwAsUsageError);
       const signal = await Promise.race([waitForStop(), printing]);
       stop.abort();

@@ -1,7 +1,9 @@
 import { escapeControlCharacters } from "../../../lib/util/escape";
 import { Pending, poll } from "../../../lib/util/poll";
 import { NonRetryableError } from "../../../lib/transport/transport";
+import { Agent, findAgent } from "../../deployment/agents";
 import { Deployment, openServersDeployment } from "../../deployment/deployment";
+import { addTimes } from "../../deployment/logs/log-file";
 import type { LogLine, LogReader } from "../../deployment/logs/reader";
 import { createUnknownServerError } from "../../deployment/servers/hosts";
 import type { Servers } from "../../deployment/servers/servers";
@@ -9,9 +11,13 @@ import type { Streams } from "../../framework/command";
 import { showProgress } from "../../framework/output";
 import { listKnownSecrets } from "../../redaction/known-secrets";
 import { redactLines } from "../../../lib/util/redact";
-import { defaultLines, maxLines } from "./options";
+import { defaultDurationSeconds, defaultLines, maxLines } from "./options";
 
 export interface LogsOptions {
+  readonly node?: string | undefined;
+  readonly level?: string | undefined;
+  /** In seconds. */
+  readonly duration?: number | undefined;
   readonly lines?: number | undefined;
   readonly since?: Date | undefined;
   readonly follow?: boolean | undefined;
@@ -20,49 +26,81 @@ export interface LogsOptions {
   readonly json?: boolean | undefined;
 }
 
+/** A server or an agent. */
+type LogSource = Pick<Agent, "logs" | "logSelectors">;
+
 const pollIntervalMs = 1000;
 const retryIntervalMs = 5000;
 
 /**
- * Prints a server's log. With `follow`, returns only once `signal` is aborted.
+ * Prints the log of a server or an agent. With `follow`, returns only once `signal` is aborted.
+ * @param name of the server, or of the node if `options.node` is set
  * @throws if the stack or the log cannot be read
  */
 export async function printLogs(
   deployment: Deployment,
-  server: string,
+  name: string,
   options: LogsOptions,
   write: Streams["write"],
   signal: AbortSignal,
 ): Promise<void> {
   const serversDeployment = await openServersDeployment(deployment);
-  const { servers } = serversDeployment;
-  if (!servers.names.includes(server)) throw createUnknownServerError(servers, server);
-  checkSelectors(servers, options);
+  const agent = options.node === undefined ? undefined : await findAgent(deployment, serversDeployment, name);
+  const source = agent ?? openServerLog(serversDeployment.servers, name);
+  checkSelectors(source, options);
 
-  const { since, follow, json, unit = "consul", previous = false } = options;
-  const count = options.lines ?? (since ? maxLines : defaultLines);
-  const read = servers.logs(server, { lines: Math.max(count, 1), since, unit, previous });
-
+  const { since, follow, json, level, duration = defaultDurationSeconds, unit = "consul", previous = false } = options;
+  const origin = agent ? { node: agent.host.name } : { server: name };
   const secrets = listKnownSecrets(serversDeployment);
   const print = (lines: readonly LogLine[]): void => {
     if (lines.length === 0 || signal.aborted) return;
-    write(formatLines(server, redactLog(lines, secrets), json === true));
+    write(formatLines(origin, redactLog(lines, secrets), json === true));
   };
 
+  if (agent && level !== undefined) return monitorAgent(agent, { level, seconds: duration, signal }, print);
+
+  const count = options.lines ?? (since ? maxLines : defaultLines);
+  const read = source.logs({ lines: Math.max(count, 1), since, unit, previous });
   const lines = await read();
   print(count === 0 ? [] : lines);
   if (lines.length >= maxLines) showProgress(`logs: only the last ${maxLines} lines are shown`);
 
   if (follow) await followLog(read, print, signal);
-  else if (lines.length === 0) showProgress(`logs: no lines match on ${server}`);
+  else if (lines.length === 0) showProgress(`logs: no lines match on ${name}`);
 }
 
-function checkSelectors({ logSelectors }: Servers, { unit, previous, follow }: LogsOptions): void {
+function openServerLog(servers: Servers, server: string): LogSource {
+  if (!servers.names.includes(server)) {
+    throw new Error(`${createUnknownServerError(servers, server).message}. For an agent, pass --node NODE`);
+  }
+  return { logSelectors: servers.logSelectors, logs: (request) => servers.logs(server, request) };
+}
+
+async function monitorAgent(
+  agent: Agent,
+  request: { level: string; seconds: number; signal: AbortSignal },
+  print: (lines: LogLine[]) => void,
+): Promise<void> {
+  const { name } = agent.host;
+
+  try {
+    await agent.monitor({
+      ...request,
+      onStart: () => showProgress(`logs: following ${name} at level ${request.level} for ${request.seconds} s`),
+      onLine: (line) => print(addTimes([line])),
+    });
+  } catch (cause) {
+    const hint = "If it is down or has restarted, omit --level to read its last lines";
+    throw new Error(`cannot follow the agent on ${name}: ${(cause as Error).message}. ${hint}`, { cause });
+  }
+}
+
+function checkSelectors({ logSelectors }: LogSource, { unit, previous, follow }: LogsOptions): void {
   if (unit !== undefined && unit !== "consul" && !logSelectors.includes("unit")) {
-    throw new Error("--unit applies only to servers on ECS. A pod or a local server has a single log");
+    throw new Error("--unit applies only to servers on ECS. A pod or a local node has a single log");
   }
   if (previous && !logSelectors.includes("previous")) {
-    throw new Error("--previous applies only to servers on Kubernetes. Other logs continue across restarts");
+    throw new Error("--previous applies only to pods. Other logs continue across restarts");
   }
   if (previous && follow) throw new Error("--previous cannot be combined with --follow");
 }
@@ -102,8 +140,8 @@ function redactLog(lines: readonly LogLine[], secrets: readonly string[]): LogLi
   return lines.map((line, i) => ({ ...line, message: messages[i] ?? "" }));
 }
 
-function formatLines(server: string, lines: readonly LogLine[], json: boolean): string {
-  return lines.map((line) => `${json ? JSON.stringify({ server, ...line }) : formatLine(line)}\n`).join("");
+function formatLines(origin: object, lines: readonly LogLine[], json: boolean): string {
+  return lines.map((line) => `${json ? JSON.stringify({ ...origin, ...line }) : formatLine(line)}\n`).join("");
 }
 
 /** Consul's own lines start with a time. A log holds text from clients, which must not control the terminal. */

@@ -42,7 +42,7 @@ async function readWholeLines(file: string, offset: number): Promise<{ text: str
 }
 
 /** A line without a time, as in a stack trace, gets that of the line before it. */
-function addTimes(messages: readonly string[]): LogLine[] {
+export function addTimes(messages: readonly string[]): LogLine[] {
   let time: string | undefined;
   return messages.map((message) => {
     time = toUtc(timePattern.exec(message)?.[1] ?? "") ?? time;

@@ -114,6 +114,7 @@ describe("evaluating the status of a deployment", () => {
     injection: healthyAddOn,
     removedNodes: { names: [], toDo: [] },
     orphanedAclObjects: [],
+    maintenanceMode: undefined,
     registrations: [],
     servers: createProbedServers(sample).map(({ name, view }) => {
       const healthy: QueriedServer = {
@@ -886,7 +887,7 @@ describe("the status command", () => {
     const { code, stdout, stderr } = await runStatus(["prod-agents"]);
 
     equal(code, 0, stdout + stderr);
-    match(stdout, /^prod-agents \(datacenter \S+, servers in prod-servers\): healthy, 2 items to do\n/);
+    match(stdout, /^prod-agents \(datacenter \S+, servers in prod-servers\): healthy, 3 items to do\n/);
     match(stdout, /^- cannot check for ACL tokens whose stack is gone: /m);
   });
 

@@ -6,16 +6,28 @@ describe("the command line of exec", () => {
   it("keeps every argument after consul, with or without a stack", () => {
     const args = fc.array(fc.oneof(fc.string(), fc.constantFrom("--", "consul", "--json", "-")));
     const property = fc.property(args, (args) => {
-      deepEqual(parseCommandLine(["consul", ...args], "a"), { stack: undefined, args });
-      deepEqual(parseCommandLine(["prod", "--", "consul", ...args], "a"), { stack: "prod", args });
-      deepEqual(parseCommandLine(["prod", "consul", ...args], "a"), { stack: "prod", args });
+      deepEqual(parseCommandLine(["consul", ...args], { server: "a" }), { stack: undefined, args });
+      deepEqual(parseCommandLine(["prod", "--", "consul", ...args], { server: "a" }), { stack: "prod", args });
+      deepEqual(parseCommandLine(["prod", "consul", ...args], { server: "a" }), { stack: "prod", args });
     });
     fc.assert(property, { seed: 1, numRuns: 500 });
   });
 
   it("rejects other programs, and leave without a server", () => {
-    throws(() => parseCommandLine(["sh", "-c", "id"], undefined), /must start with "consul"/);
-    throws(() => parseCommandLine(["consul", "leave"], undefined), /Choose that server with --server/);
+    throws(() => parseCommandLine(["sh", "-c", "id"], {}), /must start with "consul"/);
+    throws(() => parseCommandLine(["consul", "leave"], {}), /Choose that server with --server/);
+  });
+
+  it("rejects maint unless the user has chosen its node", () => {
+    const maint = ["consul", "maint", "-enable"];
+
+    throws(() => parseCommandLine(maint, {}), /Choose an agent with --node, or a server with --server/);
+    deepEqual(parseCommandLine(maint, { node: "a" }).args, ["maint", "-enable"]);
+    deepEqual(parseCommandLine(maint, { server: "a" }).args, ["maint", "-enable"]);
+  });
+
+  it("rejects --as-service on a server, where the command would get the management token", () => {
+    throws(() => parseCommandLine(["consul", "members"], { asService: "orders" }), /only with --node/);
   });
 
   const cases: [command: string, readsInput: boolean, files: string[]][] = [
