@@ -170,8 +170,8 @@ tests:
         exp_alerts:
           - exp_labels: { consul_datacenter: dc1, instance: c, severity: warning }
             exp_annotations:
-              summary: "RPCs from Consul agent c to the servers are failing"
-              action: "Check the agent's logs and the security group rules between its node and the servers (ports 8300 and 8301)"
+              summary: "RPCs from Consul agent c to the servers are failing or denied"
+              action: "Run `consul-alicloud logs --node c`. Denied requests count too: for `Permission denied` or `ACL not found`, fix that application's token. Otherwise check the security group rules between the node and the servers (ports 8300 and 8301)"
               runbook_url: docs/runbooks/agents-missing.md
       - eval_time: 1600m
         alertname: ConsulAgentCertificateExpiring

@@ -203,8 +203,8 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "RPCs from Consul agent {{ $labels.instance }} to the servers are failing"
-          action: "Check the agent's logs and the security group rules between its node and the servers (ports 8300 and 8301)"
+          summary: "RPCs from Consul agent {{ $labels.instance }} to the servers are failing or denied"
+          action: "Run `consul-alicloud logs --node {{ $labels.instance }}`. Denied requests count too: for `Permission denied` or `ACL not found`, fix that application's token. Otherwise check the security group rules between the node and the servers (ports 8300 and 8301)"
           runbook_url: docs/runbooks/agents-missing.md
 
       - alert: ConsulAgentCertificateExpiring

@@ -160,6 +160,31 @@ describe("runbooks, as printed, on real nodes and cloud-init servers", function 
     page.assertComplete();
   });
 
+  it("follows an agent's log, and takes an instance out of rotation, while the servers cannot reach port 8500", async () => {
+    const page = openPage("docs/operations/on-call.md", stacks);
+    const [, node] = cluster.nodes;
+    const placeholders = { NODE: node.name, INSTANCE_ID: "orders-1" };
+    const runOnNode = async (command: string, args: string): Promise<string> => {
+      const { status, stdout, stderr } = await stacks.cli(
+        `${command} --stack prod --node ${node.address}:8500 ${args}`,
+      );
+      assert.equal(status, 0, stderr);
+      return stdout;
+    };
+
+    await whileDropping(node, `INPUT -s ${listServerAddresses()} -p tcp --dport 8500`, async () => {
+      // The agent's probes are clients too.
+      assert.match(await runOnNode("logs", "--level debug --duration 15s"), /\[DEBUG\] agent\.http: Request finished/);
+      assert.match(await runOnNode("logs", "--since 1h"), /\[INFO\]/);
+
+      await runOnNode("exec", "--as-service orders -- consul services register -name=orders -id=orders-1");
+      await page.run("maint -enable", { placeholders });
+      await page.run("consul-alicloud status", { retry: true });
+      await page.run("maint -disable", { placeholders });
+      await runOnNode("exec", "--as-service orders -- consul services deregister -id=orders-1");
+    });
+  });
+
   it("removes a node that has lost power, and takes it back", async () => {
     const page = openPage("docs/runbooks/node-not-ready.md", stacks);
     const [, , node] = cluster.nodes;
