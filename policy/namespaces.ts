@@ -1,6 +1,7 @@
 // A program cannot tell whether one of its other resources will create a missing namespace, so its preview only warns.
 // The finished preview lists those resources, in any language.
 
+import { findBlockingNamespace } from "../lib/update/guards/missing-namespace";
 import { parseUrn } from "../lib/util/urn";
 import { getPath } from "./resources";
 
@@ -8,9 +9,6 @@ import { getPath } from "./resources";
 interface PreviewDigest {
   readonly steps?: readonly { readonly op: string; readonly urn: string; readonly newState?: unknown }[] | null;
 }
-
-/** What components/guards/namespace.ts logs for a namespace that the update writes to. */
-const missingNamespace = /^the namespace (\S+) in .*\. Unless this program creates it, `pulumi up` fails until then$/;
 
 /** The warnings about a namespace that would make the update fail. */
 export function listNamespaceFailures(digest: unknown, warnings: readonly string[]): string[] {
@@ -27,7 +25,7 @@ export function listNamespaceFailures(digest: unknown, warnings: readonly string
   }
 
   return warnings.filter((warning) => {
-    const namespace = missingNamespace.exec(warning)?.[1];
+    const namespace = findBlockingNamespace(warning);
     return namespace !== undefined && !mayCreate(namespace);
   });
 }

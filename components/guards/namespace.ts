@@ -1,6 +1,7 @@
 // The stack writes to namespaces that it does not create. The provider would report a missing one only when its objects'
 // turn has come, which is after the servers have restarted.
 import { ClusterState } from "../../lib/update/cluster-state";
+import { formatBlockingWarning, formatNamespaceProblem } from "../../lib/update/guards/missing-namespace";
 import { groupBy } from "../../lib/util/collections";
 import { shellQuote } from "../../lib/util/escape";
 import { Settings } from "../../settings";
@@ -63,7 +64,7 @@ async function checkNamespaces(cluster: ClusterAccess, state: ClusterState, chan
 
     if (!written.includes(name)) log.warn(`${problem} and run \`pulumi up --refresh\`, or remove it from the settings`);
     else if (isUpdating()) errors.push(problem + advice);
-    else log.warn(`${problem}${advice}. Unless this program creates it, \`pulumi up\` fails until then`);
+    else log.warn(formatBlockingWarning(problem + advice));
   }
   if (errors.length === 0) return;
 
@@ -125,7 +126,6 @@ function formatProblem(name: string, status: NamespaceStatus, settings: Settings
   const context = settings.cluster?.context;
   const command = `kubectl create namespace ${name}${context === undefined ? "" : ` --context ${shellQuote(context)}`}`;
 
-  return status === "missing"
-    ? `the namespace ${name} in ${keys} does not exist. Create it with \`${command}\``
-    : `the namespace ${name} in ${keys} is being deleted. When it is gone, create it with \`${command}\``;
+  const problem = status === "missing" ? "does not exist. Create it" : "is being deleted. When it is gone, create it";
+  return formatNamespaceProblem(name, `in ${keys} ${problem} with \`${command}\``);
 }

@@ -1,9 +1,9 @@
 import { deepEqual } from "assert/strict";
+import { formatBlockingWarning, formatNamespaceProblem } from "../../../lib/update/guards/missing-namespace";
 import { listNamespaceFailures } from "../../../policy/namespaces";
 
 describe("a missing namespace in the check of a pull request", () => {
-  const missing =
-    "the namespace shop in consul:apps does not exist. Create it. Unless this program creates it, `pulumi up` fails until then";
+  const missing = formatBlockingWarning(formatNamespaceProblem("shop", "in consul:apps does not exist"));
   const create = (type: string, name: string) => ({
     op: "create",
     urn: `urn:pulumi:prod::consul::${type}::any`,

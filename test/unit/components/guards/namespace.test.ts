@@ -1,7 +1,8 @@
-import { match, rejects } from "assert/strict";
+import { equal, match, rejects } from "assert/strict";
 import { createNamespacePreflight } from "../../../../components/guards/namespace";
 import { getRun } from "../../../../components/pulumi/run";
 import type { StoredResource } from "../../../../lib/update/cluster-state";
+import { listNamespaceFailures } from "../../../../policy/namespaces";
 import {
   describeResource,
   describeState,
@@ -34,6 +35,11 @@ describe("the preflight of the applications' namespaces", () => {
     resources.push({ cluster: "consul", type: secretType, name, props } as (typeof resources)[number]);
   }
 
+  function countFailedChecks(): number {
+    const warnings = cluster.warnings.map((line) => line.replace("warning: [runtime] ", ""));
+    return listNamespaceFailures({}, warnings).length;
+  }
+
   it("passes one that exists, or that the user may not read", async () => {
     for (const response of [{ metadata: {} }, 403]) {
       cluster.responses[path] = response;
@@ -48,16 +54,18 @@ describe("the preflight of the applications' namespaces", () => {
     await rejects(check([]), /is being deleted/);
   });
 
-  it("only warns in a preview", async () => {
+  it("only warns in a preview, which fails the check of a pull request", async () => {
     await startRun("preview");
     await check([]);
     match(cluster.warnings.join(), error);
+    equal(countFailedChecks(), 1);
   });
 
   it("only warns if the update writes nothing there", async () => {
     declareSecret("consul-access-orders", { metadata });
     await check(deployed);
     match(cluster.warnings.join(), error);
+    equal(countFailedChecks(), 0);
   });
 
   it("rejects a new token there", () => rejects(check(deployed, { tokenGeneration: 2 }), error));
