@@ -9,7 +9,7 @@ export function useFakeBackend(): (states: Readonly<Record<string, readonly Stor
   let path: string | undefined;
 
   beforeEach(() => {
-    const script = `#!/bin/sh\ncd '${directory}' && if [ "$2" = ls ]; then cat list; else cat "$4.json"; fi\n`;
+    const script = `#!/bin/sh\ncd '${directory}' && if [ "$2" = ls ]; then cat list; else cat "\${4##*/}.json"; fi\n`;
     writeFileSync(join(directory, "pulumi"), script, { mode: 0o755 });
     path = process.env.PATH;
     process.env.PATH = `${directory}:${path}`;

@@ -2,18 +2,16 @@
 import * as pulumi from "@pulumi/pulumi";
 import { equal, rejects } from "assert/strict";
 import { once } from "events";
-import { writeFileSync } from "fs";
 import { createServer } from "http";
 import type { AddressInfo } from "net";
-import { join } from "path";
 import { createTokenRemovalPreflight } from "../../../../components/guards/token-removal";
 import type { ClusterAccess } from "../../../../components/kubernetes/cluster/cluster";
 import { getRun } from "../../../../components/pulumi/run";
 import type { StoredResource } from "../../../../lib/update/cluster-state";
 import type { Settings } from "../../../../settings";
 import { listLoginEntries } from "../../../../settings/service-record";
+import { useFakeBackend } from "../../../support/harness/fake-backend";
 import { useCleanupsPerTest } from "../../../support/runner/cleanup";
-import { useTempDir } from "../../../support/runner/temp-dir";
 
 interface Entry {
   readonly namespace: string;
@@ -33,7 +31,7 @@ function describeResource(type: string, name: string, inputs: StoredResource["in
 
 describe("the preflight of removed tokens", () => {
   const defer = useCleanupsPerTest();
-  const directory = useTempDir();
+  const setStates = useFakeBackend();
   let pods: ReturnType<typeof describePod>[];
   let kubeconfig: string;
   let requestCount: number;
@@ -127,10 +125,8 @@ describe("the preflight of removed tokens", () => {
       const toSecret = (data: object) =>
         describeResource("kubernetes:core/v1:Secret", "consul-access-secrets", { data });
 
-      const exported = JSON.stringify({ deployment: { resources: [toSecret(Object.fromEntries(files))] } });
-      writeFileSync(join(directory, "pulumi"), `#!/bin/sh\necho '${exported}'\n`, { mode: 0o755 });
-      getRun().cli.env.PATH = directory;
-      defer(() => delete getRun().cli.env.PATH);
+      setStates({ team: [toSecret(Object.fromEntries(files))] });
+      getRun().cli.env.PATH = process.env.PATH;
 
       return check(toSettings(after), [...listRoles(before), toSecret({ ciphertext: "" })]);
     }
