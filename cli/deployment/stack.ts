@@ -24,7 +24,7 @@ import { hasStackFile, loadPlaintextConfig, parseConfigValue, readProject, stack
 import { readDeployedGenerations } from "./deployed-generations";
 import type { Generations } from "./generations";
 import { findStackReference, listBackendStacks, readConfigValues, runPulumi, toProgramConfig } from "./pulumi";
-import { ClusterComponent, findClusterComponents, findClusterId, getStackOutputs } from "./state";
+import { ClusterComponent, findClusterComponents, findClusterId, findDiskIds, getStackOutputs } from "./state";
 
 /** Values by full key. Structured values are JSON-encoded. */
 type PulumiConfig = Readonly<Record<string, string>>;
@@ -50,6 +50,8 @@ export interface Stack {
   readonly clusterId?: string | undefined;
   /** Of the ECS instances in its state. Undefined for a local cluster. */
   readonly instanceIds?: readonly string[];
+  /** Of the ECS data disks in its state, by server. Undefined for a local cluster. */
+  readonly diskIds?: Readonly<Record<string, string | undefined>>;
   /** The deployed generations of the credentials. Undefined for a `ConsulCluster`, whose settings are the deployed ones. */
   readonly generations?: Generations | undefined;
   /** The value of --component, which may be meant for the stack of the servers. */
@@ -204,7 +206,9 @@ export async function readDeployedCluster(
     const preferred = components.find(({ name }) => name === preferredName);
     const component = preferred ?? selectComponent(stackRef, components, componentName);
     const clusterId = findClusterId(state, component.name);
-    return { project, ...readComponent(stackRef, component, config), clusterId, instanceIds };
+    const deployed = readComponent(stackRef, component, config);
+    const diskIds = findDiskIds(state, component.name, deployed.settings);
+    return { project, ...deployed, clusterId, instanceIds, diskIds };
   }
 
   const outputs = getStackOutputs(state);
@@ -227,14 +231,16 @@ export async function readDeployedCluster(
   const generations = readDeployedGenerations(state);
   // Every update since 0.10.0 stores this resource.
   const hasCurrentDefaults = state.some(({ urn }) => parseUrn(urn).name === `consul${deletionProtectionSuffix}`);
+  const settings = readDeployedSettings(config, { hasCurrentDefaults });
   return {
     project,
-    settings: readDeployedSettings(config, { hasCurrentDefaults }),
+    settings,
     pulumiConfig: config,
     cloud: loadCloudConfig(config),
     outputs,
     clusterId,
     instanceIds,
+    diskIds: findDiskIds(state, "consul", settings),
     generations,
   };
 }

@@ -1,7 +1,8 @@
 import type { State } from "../../components/pulumi/decrypted-state";
-import { StoredResource } from "../../lib/update/cluster-state";
+import { findStoredDisk, selectClusterState, StoredResource } from "../../lib/update/cluster-state";
 import { clusterComponentType, getClusterIdResourceName, storedOutputsType } from "../../lib/update/resource-names";
 import { parseUrn } from "../../lib/util/urn";
+import type { PlainSettings } from "../../settings";
 import { cloudKeys } from "../../settings/cloud";
 
 /** A `ConsulCluster` in a user's own Pulumi program. */
@@ -23,6 +24,18 @@ export function findClusterId(state: State, name: string): string | undefined {
   const urnSuffix = `pulumi:index:Stash::${getClusterIdResourceName(name)}`;
   const id = state.find(({ urn }) => urn.endsWith(urnSuffix))?.outputs?.output;
   return typeof id === "string" ? id : undefined;
+}
+
+/** Returns the IDs of a cluster's data disks on ECS, by server. @param name the prefix of the cluster's resource names */
+export function findDiskIds(
+  state: State,
+  name: string,
+  { servers }: PlainSettings,
+): Record<string, string | undefined> {
+  if (servers?.platform !== "ecs") return {};
+
+  const cluster = selectClusterState(state, name);
+  return Object.fromEntries(servers.nodes.map((node) => [node.name, findStoredDisk(cluster, node.name)?.id]));
 }
 
 /** Returns the clusters sorted by name, because the state lists them in the order in which they became ready. */

@@ -1,6 +1,7 @@
 // Finds out whether the data of a server that cannot be queried still exists.
 
 import { CloudApi, createCloudApi } from "../../../lib/alicloud/api";
+import { ecsApi } from "../../../lib/alicloud/ecs-api";
 import { listDisks } from "../../../lib/alicloud/ecs-queries";
 import { getClaimName, getDiskName, nfsClaimName } from "../../../lib/update/resource-names";
 import { hasVolume } from "../../../lib/kubernetes/kubectl";
@@ -10,7 +11,7 @@ import type { Servers } from "../../deployment/servers/servers";
 type StorageFinder = (deployment: Deployment, server: string) => Promise<string | undefined>;
 
 const finders: Record<Servers["platform"], StorageFinder> = {
-  ecs: ({ cloud, settings }, server) => findDisk(createCloudApi(cloud), settings.datacenter, server),
+  ecs: findDataDisk,
   kubernetes: findClaim,
   // A local server has only its data directory, which can always be inspected.
   local: () => Promise.resolve(undefined),
@@ -21,7 +22,15 @@ export function findStorage(deployment: Deployment, server: string): Promise<str
   return finders[deployment.servers.platform](deployment, server);
 }
 
-/** A disk without the tag counts, because Pulumi knows it by its ID and would attach it. */
+/** Pulumi would attach the disk in its state, whatever its name and tags are now. The state may also lack a disk. */
+async function findDataDisk({ cloud, settings, diskIds }: Deployment, server: string): Promise<string | undefined> {
+  const storedId = diskIds?.[server];
+  const [id] = storedId === undefined ? [] : await ecsApi(cloud).listExistingDisks([storedId]);
+
+  return id === undefined ? findDisk(createCloudApi(cloud), settings.datacenter, server) : `disk ${id}`;
+}
+
+/** Searches by name. A disk without the datacenter's tag counts, because it may be this stack's. */
 export async function findDisk(api: CloudApi, datacenter: string, server: string): Promise<string | undefined> {
   const disks = await listDisks(api, getDiskName(server));
   const own = disks.filter(({ tags }) => (tags["consul-datacenter"] ?? datacenter) === datacenter);
