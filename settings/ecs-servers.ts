@@ -224,7 +224,9 @@ const fields = z.strictObject({
       "Name of the SSH key pair. The security group does not open port 22. If you remove this setting, existing instances keep the key pair, and `pulumi up` prints how to detach the key pair.",
     ),
   tags: tags.default({}).describe("Tags to add to the instances, disks, security group and bucket."),
-  ui: flag.default(false).describe("Serves the Consul UI over HTTPS to `servers.allowedCidrs.api`."),
+  ui: flag
+    .default(false)
+    .describe("Serves the Consul UI over HTTPS to `servers.allowedCidrs.api`, and to the tunnel of the `ui` command."),
   grpc,
   extraConfig: extraConfig("server"),
   protect: flag
@@ -238,7 +240,6 @@ type EcsServers = z.output<typeof fields>;
 
 export const ecsServers = fields.check(
   rule(validateSharedVswitches),
-  rule(validateUiAccess),
   rule(validateSecurityRuleCount),
   rule(validateImages),
   rule(validateDiskCategories),
@@ -264,12 +265,6 @@ function validateSharedVswitches({ nodes }: EcsServers, report: IssueReporter): 
         `must match servers.nodes[${firstIndex}], which sets ${firstCidr} for the same vSwitch`,
       );
     }
-  }
-}
-
-function validateUiAccess({ ui, allowedCidrs }: EcsServers, report: IssueReporter): void {
-  if (ui && allowedCidrs.api.length === 0) {
-    report(["ui"], "requires at least one CIDR block in servers.allowedCidrs.api: otherwise the UI is unreachable");
   }
 }
 

@@ -390,7 +390,7 @@ export interface ConsulClusterArgs {
           [k: string]: string;
         };
         /**
-         * Serves the Consul UI over HTTPS to `servers.allowedCidrs.api`. Default: false.
+         * Serves the Consul UI over HTTPS to `servers.allowedCidrs.api`, and to the tunnel of the `ui` command. Default: false.
          */
         ui?: boolean;
         /**

@@ -473,11 +473,10 @@ describe("parseSettings", () => {
       (s) => (s.servers.allowedCidrs.nodes = ["10.16.0.1/16"]),
       /must be a CIDR block with no host bits set/,
     );
-    itRejects(
-      "the UI without a block for the API",
-      (s) => (s.servers.ui = true),
-      /consul:servers\.ui: true - requires at least one CIDR block in servers\.allowedCidrs\.api/,
-    );
+
+    it("accepts the UI without a block for the API, because the ui command has a tunnel", () => {
+      assertValid((s) => (s.servers.ui = true));
+    });
 
     const tooWide = ["0.0.0.0/0", "0.0.0.0/1", "128.0.0.0/1", "10.0.0.0/7", "64.0.0.0/2"];
     for (const cidr of tooWide) {
