@@ -3,9 +3,13 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { programDir } from "../../cli/project/paths";
 import type { Progress } from "../../cli/tools/progress";
+import { version } from "../../package.json";
 import { checkOutCommit } from "../../test/support/engine/project";
 import { quantile } from "../../test/support/harness/load";
 import { formatMarkdownTable } from "./markdown";
+
+/** Names this checkout in a table. Benchmarks run before a release raises the version. */
+export const currentLabel = `after ${version}`;
 
 export interface Timing {
   readonly title: string;

@@ -8,6 +8,7 @@ import { TestCluster } from "../../test/support/local/cluster";
 import { previousRelease } from "../../test/support/released/commits";
 import { startControlPlane } from "../../test/support/system/kube";
 import { createTempDir } from "./clusters";
+import { currentLabel } from "./compare";
 import { formatMarkdownTable } from "./markdown";
 import { readCpuSeconds } from "./process-usage";
 import { ScriptedRollout } from "./scripted-rollout";
@@ -39,7 +40,7 @@ export async function benchmarkRollout(
   size = { pods: 200, rounds: 3 },
 ): Promise<string> {
   const controllers = [
-    { name: "this commit", checkout: programDir },
+    { name: currentLabel, checkout: programDir },
     { name: commit, checkout: checkOutCommit(commit, createTempDir()) },
   ];
   const cluster = new TestCluster({ agents: 4, binary });

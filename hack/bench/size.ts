@@ -14,7 +14,7 @@ import { eventually } from "../../test/support/harness/health";
 import { LegacyCluster } from "../../test/support/local/legacy-cluster";
 import { writeFiles } from "../../test/support/project/files";
 import { createTempDir } from "./clusters";
-import { measureSources } from "./compare";
+import { currentLabel, measureSources } from "./compare";
 import { formatMarkdownTable } from "./markdown";
 import { parseShellTimes, readCpuSeconds } from "./process-usage";
 
@@ -61,7 +61,7 @@ export async function benchmarkSize(consul: string, progress: Progress, commit: 
     const format = (value: number): string => (Number.isNaN(value) ? "-" : value.toFixed(1));
     return [`${format(small)} / ${format(large)}`, format(large / small)];
   };
-  const header = ["measure", "sizes", "this commit", "growth", ...(commit === undefined ? [] : [commit, "growth"])];
+  const header = ["measure", "sizes", currentLabel, "growth", ...(commit === undefined ? [] : [commit, "growth"])];
   const rows = current.map((row, i) => [
     row.title,
     row.sizes.map((size) => size.toLocaleString("en")).join(" / "),
