@@ -147,6 +147,9 @@ function getYamlHint(issue: z.core.$ZodIssue, value: unknown): string | undefine
   if (expected === "array") return value === null ? "use [] for an empty list" : "start each list item with a dash";
   if (expected === "string" && isScalar) return "put the value in quotes";
   if (expectsMap && value === null) return "use {} for an empty block";
+  if (expectsMap && typeof value === "string" && /:[\u00a0\u3000]|\uff1a/.test(value)) {
+    return "YAML needs a plain colon and a plain space after a key, not no-break or full-width ones";
+  }
   return undefined;
 }
 

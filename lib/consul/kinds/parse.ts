@@ -32,6 +32,13 @@ export function parseJson(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch (cause) {
+    const comment = /^[ \t]*(\/[/*]|#|```)/m.exec(text);
+    if (comment) {
+      throw new Error(`line ${lineAt(text, comment.index)}: invalid JSON (remove the comment or code fence)`, {
+        cause,
+      });
+    }
+
     const [, problem, position] = /^([^"]*?)(?: in JSON)? at position (\d+)/.exec((cause as Error).message) ?? [];
     if (problem === undefined) throw new Error("invalid JSON", { cause });
     throw new Error(`line ${lineAt(text, Number(position))}: invalid JSON (${problem})`, { cause });

@@ -53,9 +53,17 @@ export function lintItem(item: Item & { readonly file: string }): string[] {
   const secret = looksSecret(item)
     ? `may contain a plaintext secret. See Secrets in ${formatDocsPath("operations/contents.md")}`
     : undefined;
-  return [invalidKeyReason(item), syntaxWarning(item), secret].flatMap((warning) =>
+  return [invalidKeyReason(item), syntaxWarning(item), whitespaceWarning(item), secret].flatMap((warning) =>
     warning === undefined ? [] : [`${item.file}: ${warning}`],
   );
+}
+
+/** One final newline is not reported, because `echo 30s | consul kv put KEY -` stores it, and `pull` keeps it. */
+function whitespaceWarning({ value, file }: Item & { readonly file: string }): string | undefined {
+  const isPaddedWord = typeof value === "string" && /^\S+(?!\n$)\s+$/.test(value);
+  return isPaddedWord && !file.endsWith("%bytes")
+    ? "ends with spaces or blank lines, which become part of the value"
+    : undefined;
 }
 
 function syntaxWarning({ name, value }: Item): string | undefined {

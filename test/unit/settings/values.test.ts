@@ -128,6 +128,10 @@ describe("YAML hints for a value of the wrong type", () => {
     [createSettings({ recursors: ["10"] }), "agents.recursors[0]: must be an IPv4 address such as 10.16.190.28"],
     [createSettings(null), "agents: must specify a platform: kubernetes or local (use {} for an empty block)"],
     [createSettings({}, {}, { backups: null }), "backups: must be a block of settings (use {} for an empty block)"],
+    [
+      createSettings({}, {}, { backups: "bucket:\u00a0snapshots" }),
+      "backups: must be a block of settings (YAML needs a plain colon and a plain space after a key, not no-break or full-width ones)",
+    ],
     [createSettings({}, {}, { apps: null }), "apps: must be a list of applications (use [] for an empty list)"],
   ];
 

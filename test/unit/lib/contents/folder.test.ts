@@ -4,6 +4,7 @@ import fc from "fast-check";
 import { chownSync, existsSync, readdirSync, rmSync, symlinkSync } from "fs";
 import { devNull } from "os";
 import { join } from "path";
+import { lintItem } from "../../../../lib/contents/folder/lint";
 import { readFolder } from "../../../../lib/contents/folder/read";
 import { writeFolder } from "../../../../lib/contents/folder/write";
 import { checkDeletions } from "../../../../lib/contents/guards";
@@ -337,6 +338,26 @@ describe("the contents folder", () => {
       commitAll("origin");
       withEnvironment({ PATH: folder }, () => assertDeletesNothing(/git is not on PATH/));
     });
+  });
+
+  it("warns about whitespace after a single word, and keeps it", () => {
+    const padded = { blank: "30s\n\n\n", space: "30s \n" };
+    const values = readKeys({ ...padded, echoed: "30s\n\n", "exact%bytes": "30s ", prompt: "Your name: \n" });
+
+    equal(values.space, "30s ");
+    deepEqual(
+      readFolder(folder).items.flatMap(lintItem),
+      Object.keys(padded).map((name) => `kv/${name}: ends with spaces or blank lines, which become part of the value`),
+    );
+  });
+
+  it("names the line of a comment or a code fence in JSON", () => {
+    addFiles({ "queries/a.json": "// orders\n{}\n", "queries/b.json": "\n```json\n{}\n```\n" });
+
+    deepEqual(readFolder(folder).errors, [
+      "queries/a.json: line 1: invalid JSON (remove the comment or code fence)",
+      "queries/b.json: line 2: invalid JSON (remove the comment or code fence)",
+    ]);
   });
 
   it("rejects services that disagree about their node", () => {
