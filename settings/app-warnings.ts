@@ -1,7 +1,8 @@
 import { defaultDrainSeconds } from "./apps";
 import { isFollowed } from "./controller";
-import { findOverlaps, Overlap } from "./name-overlaps";
+import { findOverlaps, listEntries, Overlap } from "./name-overlaps";
 import type { Settings } from "./schema";
+import { listPolicyWarnings } from "../lib/consul/acl/rules";
 import { formatNames } from "../lib/util/names";
 import { groupBy } from "../lib/util/collections";
 
@@ -14,11 +15,34 @@ export function collectAppWarnings(settings: Settings): string[] {
 
   return [
     ...[...overlapsByPrefix].map(([subject, overlaps]) => formatOverlaps(subject, overlaps)),
+    ...collectNameWarnings(settings),
     ...undrained.map(
       ({ name, drainSeconds }) =>
         `consul:apps[${name}].drainSeconds ${drainSeconds} has no effect: it needs consul:agents.controller, and an entry with a namespace and a service. Add those, or remove it`,
     ),
   ];
+}
+
+/** Names that look like patterns. A key can have such a name too. */
+function collectNameWarnings(settings: Settings): string[] {
+  const { agents } = settings;
+  const cachedPrefixes = agents?.platform === "kubernetes" ? agents.cache.keyPrefixes : undefined;
+
+  const warnings = listEntries(settings).flatMap(({ key, kv, policy = "" }) => [
+    ...describePatterns(`${key}.kv.read`, kv.read),
+    ...describePatterns(`${key}.kv.write`, kv.write),
+    ...listPolicyWarnings(policy).map((warning) => `${key}.policy ${warning}`),
+  ]);
+
+  return [...warnings, ...describePatterns("consul:agents.cache.keyPrefixes", cachedPrefixes)].map(
+    (warning) => `${warning}. Unless that is meant, list each name or prefix that it should match`,
+  );
+}
+
+function describePatterns(setting: string, prefixes: readonly string[] = []): string[] {
+  return prefixes
+    .filter((prefix) => /[*{}]/.test(prefix))
+    .map((prefix) => `${setting} "${prefix}" is taken literally: Consul expands no wildcard or list`);
 }
 
 function formatOverlaps(subject: string, overlaps: readonly Overlap[]): string {

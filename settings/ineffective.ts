@@ -38,10 +38,11 @@ function validatePermissions(path: Path, { kv, policy }: Permissions, report: Is
   if (policyError !== undefined) report([...path, "policy"], policyError);
 }
 
+// A key may contain * or braces, as in certs/*.example.com/, so those cause only a warning.
 function validatePrefixes(path: Path, prefixes: readonly string[], report: IssueReporter): void {
   for (const [i, prefix] of prefixes.entries()) {
-    if (!/[*{}\p{Cc}]/u.test(prefix)) continue;
-    report([...path, i], "must be a literal prefix: Consul expands no wildcard, list or variable. List each prefix");
+    if (!/^\*+$|\$\{|\p{Cc}/u.test(prefix)) continue;
+    report([...path, i], "must be a literal prefix: Consul expands no wildcard or variable. List each prefix");
   }
 }
 

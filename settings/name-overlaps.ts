@@ -27,6 +27,7 @@ interface Entry {
   /** The preset's NAME-management. */
   readonly managementServices: readonly string[];
   readonly kv: Readonly<Record<"read" | "write", readonly string[]>>;
+  readonly policy?: string | undefined;
 }
 
 interface Prefix {
@@ -69,7 +70,8 @@ export function listEntries({ apps = [], logins }: Pick<Settings, "apps" | "logi
     const registered = entry.preset === undefined ? [] : entry.services.map(normalizeSpringServiceName);
     const services = new Set([...entry.services, ...registered]);
     const managementServices = listWritableServices(entry).filter((service) => !services.has(service));
-    return { key: entry.key, name: entry.name, kv: entry.kv, services: [...services], managementServices };
+    const { key, name, kv, policy } = entry;
+    return { key, name, kv, policy, services: [...services], managementServices };
   });
 }
 

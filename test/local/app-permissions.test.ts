@@ -129,6 +129,22 @@ describe("the permissions of an entry, on a real server", function () {
       allowed: ["write intention a", "write service b"],
       denied: ["write intention b"],
     },
+    "names that look like patterns, which Consul takes literally": {
+      entry: {
+        kv: { write: ["acme/*.example.com/", "locks/{a}/"] },
+        policy: `key_prefix "certs/*.example.com/" { policy = "read" }
+          key "a/" { policy = "read" }
+          query "" { policy = "write" }`,
+      },
+      allowed: [
+        "read key certs/*.example.com/tls.crt",
+        "read key a/",
+        "write query ",
+        "write key acme/*.example.com/a",
+        "write key locks/{a}/b",
+      ],
+      denied: ["read key certs/www.example.com/tls.crt", "read key a/b", "write query orders", "write key locks/a/b"],
+    },
     "a team's prefix with the preset": {
       entry: { name: "shop", preset: "spring", services: ["shop-*"] },
       allowed: [
@@ -235,10 +251,6 @@ describe("the permissions of an entry, on a real server", function () {
   // Each of these is meant to allow reading config/a.
   const ineffective = {
     'kv_prefix "config/" { policy = "read" }': /no rule "kv_prefix"\. Use one of .*key_prefix/,
-    'key_prefix "config/*" { policy = "read" }': /no wildcard or variable\. Use key_prefix "config\/"/,
-    'key_prefix "/config/" { policy = "read" }': /Remove the leading slash/,
-    'key "config/" { policy = "read" }': /only that exact name\. Use key_prefix "config\/"/,
-    'key "" { policy = "read" }': /only that exact name\. Use key_prefix ""/,
     'namespace "default" { key_prefix "" { policy = "read" } }': /no rule "namespace"/,
     'key_prefix "config/" { policy = "readonly" }': /must be one of read, write, deny, list/,
     'key_prefix "config/" { access = "read" }': /write each key_prefix rule as/,

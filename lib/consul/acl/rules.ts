@@ -82,20 +82,26 @@ function validateRule({ resource, name, fields }: Rule): string | undefined {
     return `write each ${resource} rule as \`${resource} "NAME" { policy = "read" }\``;
   }
 
-  const rule = `${resource} ${JSON.stringify(name)}`;
-  const mistake = findNameMistake(resource, name);
-  return mistake === undefined ? validateFields(rule, resource, fields) : `${rule} ${mistake}`;
+  return validateFields(`${resource} ${JSON.stringify(name)}`, resource, fields);
 }
 
-function findNameMistake(resource: string, name: string): string | undefined {
-  const kind = resource.replace(/_prefix$/, "");
-  const usePrefix = `Use ${kind}_prefix ${JSON.stringify(name.replace(/(\*|\$\{).*/s, ""))}`;
-  const isExact = resource === kind;
+/** Describes the rules that Consul accepts, but that may match less than their author meant. Empty for an invalid policy. */
+export function listPolicyWarnings(policy: string): string[] {
+  if (validatePolicy(policy) !== undefined) return [];
 
-  if (/\*|\$\{/.test(name)) return `is taken literally: Consul expands no wildcard or variable. ${usePrefix}`;
-  if (kind === "key" && name.startsWith("/")) return "matches no key. Remove the leading slash";
-  if (isExact && (name === "" || name.endsWith("/"))) return `matches only that exact name. ${usePrefix}`;
-  return undefined;
+  return parsePolicy(policy).flatMap(({ resource, name }) => {
+    const doubt = name === undefined ? undefined : describeName(resource, name);
+    return doubt === undefined ? [] : `${resource} ${JSON.stringify(name)} ${doubt}`;
+  });
+}
+
+function describeName(resource: string, name: string): string | undefined {
+  if (/\*|\$\{/.test(name)) return "is taken literally: Consul expands no wildcard or variable";
+  if (resource.startsWith("key") && name.startsWith("/")) return "matches only keys that have a leading slash";
+
+  // The catch-all query template has an empty name.
+  const looksLikePrefix = name.endsWith("/") || (name === "" && resource !== "query");
+  return looksLikePrefix && !resource.endsWith("_prefix") ? "matches only that exact name" : undefined;
 }
 
 function validateFields(rule: string, resource: string, fields: Rule["fields"]): string | undefined {

@@ -1,7 +1,7 @@
-import { deepEqual, match } from "assert/strict";
+import { deepEqual, doesNotMatch, match } from "assert/strict";
 import { stackConfig } from "../../../cli/project/stack-file";
 import { officialSources, recommendedVersion } from "../../../lib/consul/versions/releases";
-import { parseSettings, Settings } from "../../../settings";
+import { parseDeployedSettings, parseSettings, Settings } from "../../../settings";
 import { decodeSettings } from "../../../settings/load";
 import { Path, replaceValueAt } from "../../../settings/validation";
 import { collectWarnings } from "../../../settings/warnings";
@@ -69,6 +69,37 @@ describe("warnings for values that work but are risky", () => {
     ]);
     deepEqual(listWarnedSettings("dev", ["servers", "ui", "ingress", "sourceRanges"], ["11.0.0.0/8"]), [
       "consul:servers.ui.ingress.sourceRanges 11.0.0.0/8",
+    ]);
+  });
+
+  it("names a rule or a KV prefix that looks like a pattern, and suggests no wider one", () => {
+    const listWarnings = (entry: object): string => {
+      const input = { ...decodeSettings(stackConfig("prod"), "consul"), apps: [{ name: "certs", ...entry }] };
+      const warnings = collectWarnings(parseSettings(input));
+      return warnings.filter((warning) => warning.startsWith("consul:apps[certs]")).join("\n");
+    };
+    const withRule = (rule: string): string => listWarnings({ policy: `${rule} { policy = "read" }` });
+
+    match(
+      withRule('key_prefix "certs/*.example.com/"'),
+      /^\S+policy key_prefix "certs\/\*\.example\.com\/" [^"]*literally[^"]*$/,
+    );
+    match(withRule('key "a/"'), /policy key "a\/" matches only that exact name[^"]*$/);
+    match(withRule('key_prefix "/a/"'), /leading slash/);
+    match(listWarnings({ kv: { write: ["certs/*.example.com/"] } }), /kv\.write "certs.* literally/);
+    match(listWarnings({ kv: { read: ["config/{a,b}/"] } }), /kv\.read .* literally/);
+    deepEqual(['query ""', 'key "a"', 'key_prefix ""'].map(withRule), ["", "", ""]);
+  });
+
+  it("leaves an invalid policy to the validation, because doctor lists the warnings of invalid settings too", () => {
+    const input = { ...decodeSettings(stackConfig("prod"), "consul"), apps: [{ name: "certs", policy: 'key "a/" {' }] };
+
+    doesNotMatch(collectWarnings(parseDeployedSettings(input)).join("\n"), /apps\[certs\]/);
+  });
+
+  it("names a cached prefix that looks like a pattern", () => {
+    deepEqual(listWarnedSettings("prod", ["agents", "cache", "keyPrefixes"], ["certs/*.example.com/", "config/*"]), [
+      'consul:agents.cache.keyPrefixes "certs/*.example.com/"',
     ]);
   });
 

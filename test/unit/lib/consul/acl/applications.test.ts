@@ -197,8 +197,6 @@ describe("settings for applications, backups and monitoring", () => {
       { apps: [{ ...app, kv: { read: ["*"] } }] },
       /kv\.read\[0\]: "\*" - must be a literal prefix/,
     ],
-    ["a wildcard inside a KV prefix", { apps: [{ ...app, kv: { read: ["config/*/data"] } }] }, /no wildcard/],
-    ["a list inside a KV prefix", { apps: [{ ...app, kv: { write: ["config/{a,b}/"] } }] }, /no wildcard, list/],
     ["a variable in a KV prefix", { apps: [{ ...app, kv: { read: ["config/${name}/"] } }] }, /or variable/],
     ["a wildcard that covers the reserved keys", { apps: [{ ...app, kv: { write: ["consul*"] } }] }, /reserved prefix/],
     [
