@@ -23,12 +23,14 @@ import type { Preflight } from "./update-guard";
 export function createServerVersionPreflight(cluster: ClusterAccess): Preflight | undefined {
   const { settings } = cluster;
   const { servers, agents, migration } = settings;
-  const hasOtherServers = servers?.platform === "existing" || migration !== undefined;
-  if (!hasOtherServers || agents?.platform !== "kubernetes") return undefined;
+  if (agents?.platform !== "kubernetes") return undefined;
 
+  const hasOtherServers = servers?.platform === "existing" || migration !== undefined;
   const version = parseImageVersion(resolveConsulImage(settings, agents.image).name) ?? settings.version;
 
   async function check(state: ClusterState): Promise<void> {
+    if (!hasOtherServers) return;
+
     const [daemonSet] = listStored(state, "DaemonSet", "agent");
     const deployed = parseImageVersion(readInput(daemonSet, "spec.template.spec.containers.0.image"));
     if (deployed === undefined || filtersHealthOnServers(deployed) || !filtersHealthOnServers(version)) return;

@@ -129,6 +129,7 @@ export const failures: Readonly<Record<string, Failure>> = {
   "the preflight of app tokens": inPreflight("components/guards/token.ts", "token orders"),
   "the preflight of removed tokens": inPreflight("components/guards/token-removal.ts", "token holders"),
   "the preflight of removed agents": inPreflight("components/guards/agent-removal.ts", "agents"),
+  "the preflight of the servers' version": inPreflight("components/guards/server-version.ts", "agent-version"),
   "the preflight of a rename": inPreflight("components/guards/rename.ts", "name"),
   "the preflight of the cluster": onPods(inPreflight("components/guards/cluster.ts", "cluster")),
   "the preflight of server pods": onPods(inPreflight("components/kubernetes/servers/rollout.ts", "servers")),

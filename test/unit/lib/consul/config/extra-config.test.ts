@@ -72,6 +72,7 @@ const validate = (extra: Tree, role: "server" | "agent" = "server") =>
 
 /** Keys that the stack sets and that users may override, because nothing in the stack depends on their values. */
 const overridableKeys = [
+  "check_output_max_size",
   "disable_update_check",
   "discovery_max_stale",
   "dns_config.allow_stale",
