@@ -27,11 +27,12 @@ import {
   tablesFile,
   typesFile,
 } from "./settings-codegen";
+import { generateTestCoverage, testCoverageFile } from "./test-coverage";
 import { generateUpdateSteps, updateStepsFile } from "./update-steps";
 
 const description = `Regenerate the resource snapshots in test/expected/, ${initStackFile}, \
 ${cliReferenceFile}, the steps in \
-${updateStepsFile}, the lists in ${checksReferenceFile}, ${scriptPathsFile} and ${hostReadmeFile}, and the \
+${updateStepsFile}, the tiers in ${testCoverageFile}, the lists in ${checksReferenceFile}, ${scriptPathsFile} and ${hostReadmeFile}, and the \
 files that derive from the settings schema: ${tablesFile}, ${schemaFile} and ${typesFile}. Last, it previews ten pull requests with the Pulumi CLI, and records their comments in ${commentsDir}/.
 
 Commit them with the change that causes the difference, so that reviewers see its effect.`;
@@ -48,6 +49,7 @@ export const command = defineCommand(
     save(cliReferenceFile, await generateCliReference());
     save(checksReferenceFile, await generateChecksReference());
     save(updateStepsFile, await generateUpdateSteps());
+    save(testCoverageFile, await generateTestCoverage());
     save(scriptPathsFile, await generateScriptPaths());
     save(hostReadmeFile, await generateHostReadme());
     save(tablesFile, await generateSettingsDoc());
