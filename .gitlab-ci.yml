@@ -16,7 +16,7 @@
 #
 # SITE_BASE is not a secret. It is the base path of the documentation site on GitLab Pages, such as /consul/. If it is
 # unset, the site is not published.
-image: pulumi/pulumi-nodejs:3.277.0
+image: pulumi/pulumi-nodejs-26:3.277.0
 
 stages: [check, preview, deploy, maintain, release]
 
@@ -69,20 +69,6 @@ offline:
     - npm run site
     - for stack in dev staging prod staging-servers staging-agents prod-servers prod-agents local; do npm run preview -- "$stack"; done
 
-node:
-  # The supported Node versions.
-  stage: check
-  timeout: 20m
-  image: node:$NODE
-  parallel:
-    matrix:
-      - NODE: ["20.19", "22", "24"]
-  rules:
-    - if: $CI_PIPELINE_SOURCE == "merge_request_event"
-  script:
-    - npm run test:unit
-    - npm run test:program
-
 test:
   # Equivalent to .github/workflows/test.yml. Requires a privileged runner.
   stage: check
@@ -97,7 +83,7 @@ test:
     GIT_DEPTH: "0"
   script:
     - .ci/install-tools
-    - fnm exec --using=22 .ci/run --shard "$CI_NODE_INDEX/$CI_NODE_TOTAL"
+    - fnm exec --using=26 .ci/run --shard "$CI_NODE_INDEX/$CI_NODE_TOTAL"
 
 weekly:
   # Equivalent to .github/workflows/weekly.yml. Runs on its own pipeline schedule (41 18 * * 0) with the variable
@@ -132,7 +118,7 @@ weekly:
   script:
     - .ci/install-tools
     # The image includes several Node versions.
-    - MACHINES=required fnm exec --using=22 .ci/$COMMAND
+    - MACHINES=required fnm exec --using=26 .ci/$COMMAND
 
 preview:
   extends: .stack

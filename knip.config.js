@@ -19,7 +19,7 @@ module.exports = {
     "test/**/*.test.ts",
     "test/support/runner/{preload.js,prepare-tools.ts}",
     "test/support/engine/{consul-region,contract-program,kwok-pods,language-host,provider-host,region,slow-region}.ts",
-    "test/support/engine/failures/{automation.ts,plugin.ts,select-sdk.js}",
+    "test/support/engine/failures/{automation.ts,plugin.ts}",
     "test/support/alert-model/real-cluster.ts",
     "test/support/e2e/pods/*.js",
     "test/support/e2e/trust-release-signer.js",
@@ -30,8 +30,8 @@ module.exports = {
     ...userFolderGlobs().map((glob) => `!${glob}`),
   ],
   // Tests must use the same copy of gRPC as Pulumi. VitePress is in hack/site/package.json.
-  // The earlier releases that the tests run import the two proxy packages.
-  ignoreDependencies: ["@grpc/grpc-js", "https-proxy-agent", "proxy-from-env", "vitepress"],
+  // The earlier releases that the tests run import the two proxy packages. hack/lint.js starts the native compiler.
+  ignoreDependencies: ["@grpc/grpc-js", "https-proxy-agent", "proxy-from-env", "typescript-native", "vitepress"],
   ignoreExportsUsedInFile: { interface: true, type: true },
   // System programs such as kubectl and nsenter are not npm packages.
   exclude: ["binaries"],

@@ -23,12 +23,10 @@ function isInstalled(directory = root, omit = "") {
   }
 }
 
-/** Exits if Node cannot load an ES module with require(). */
+/** Exits if Node is older than package.json requires. */
 function needNode() {
-  const [major, minor] = process.versions.node.split(".").map(Number);
-  const isSupported = major > 22 || (major === 22 && minor >= 12) || (major === 20 && minor >= 19);
-  if (!isSupported) {
-    console.error(`Node ${process.versions.node} is not supported: install Node 24, 22.12 or later, or 20.19`);
+  if (Number.parseInt(process.versions.node) < 26) {
+    console.error(`Node ${process.versions.node} is not supported: install Node 26 or later`);
     process.exit(1);
   }
 }

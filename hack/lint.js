@@ -23,7 +23,7 @@ function tscCommand() {
   mkdirSync(dirname(file), { recursive: true });
   writeFileSync(file, JSON.stringify({ extends: "../tsconfig.json", exclude }));
 
-  return [require.resolve("typescript/bin/tsc"), "--project", file];
+  return [join(root, "node_modules/typescript-native/bin/tsc"), "--project", file];
 }
 
 const [tool, ...args] = process.argv.slice(2);

@@ -33,8 +33,7 @@ function withDiskCache(transpile, directory) {
 
 const { version } = require("sucrase/package.json");
 const root = join(__dirname, "..");
-// Node 22 and later can also cache V8's compiled code.
-require("module").enableCompileCache?.(join(root, "node_modules/.cache/v8"));
+require("module").enableCompileCache(join(root, "node_modules/.cache/v8"));
 const transpile = withDiskCache(
   (code, filePath) => require("sucrase").transform(code, { transforms: ["imports", "typescript"], filePath }).code,
   join(root, `node_modules/.cache/sucrase-${version}-by-content`),

@@ -39,25 +39,6 @@ jobs:
       - run: npm run site
       - run: for stack in dev staging prod staging-servers staging-agents prod-servers prod-agents local; do npm run preview -- "$stack"; done
 
-  node:
-    # The other supported Node versions: the minimum in package.json and the latest.
-    runs-on: ubuntu-24.04
-    timeout-minutes: 20
-    permissions:
-      contents: read
-    strategy:
-      fail-fast: false
-      matrix:
-        node: ["20.19", "24"]
-    steps:
-      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
-        with:
-          persist-credentials: false
-      - uses: ./.github/actions/setup
-        with:
-          node: ${{ matrix.node }}
-      - run: npm run test:unit && npm run test:program
-
   preview:
     # Never expose secrets to code from a fork.
     if: github.event.pull_request.head.repo.full_name == github.repository

@@ -18,7 +18,7 @@ config:
     description: Namespace of the application; the Consul stack puts its tokens there (consul:apps), so it exists already
   image:
     type: string
-    default: node:22.12.0-alpine
+    default: node:26.15.1-alpine
     description: Image that runs the application; here plain Node, since the application is a few files in a ConfigMap
   replicas:
     type: integer

@@ -31,7 +31,6 @@ export async function generateArgTypes(): Promise<string> {
   const source = await compile(toArgsSchema(jsonSchema()) as object, "ConsulClusterArgs", {
     bannerComment,
     additionalProperties: false,
-    format: false,
   });
   return formatWithPrettier(source, typesFile);
 }

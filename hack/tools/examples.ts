@@ -18,7 +18,6 @@ export type Example =
   | "python-app"
   | "go-app"
   | "node-app"
-  | "pulumi-sdk"
   | Client;
 
 interface Recipe {
@@ -80,7 +79,6 @@ const recipes: Readonly<Record<Example, Recipe>> = {
     artifact: "orders",
   },
   "node-app": npm,
-  "pulumi-sdk": { ...npm, directory: "hack/tools/pulumi-sdk" },
   dubbo: { ...mavenClasses, directory: "test/support/clients/dubbo" },
   micronaut: { ...mavenClasses, directory: "test/support/clients/micronaut" },
   "spring-gateway": { ...mavenClasses, directory: "test/support/clients/spring-gateway" },

@@ -23,10 +23,8 @@ export function readTrustedCas(): string | undefined {
   const bundle = readFile(process.env.SSL_CERT_FILE);
   if (bundle === "") return undefined;
 
-  // Any `ca` option replaces all defaults. From Node 22.15 on, those can include the system's CAs.
-  const { getCACertificates } = tls as { getCACertificates?: () => string[] };
-  const defaults = getCACertificates?.() ?? tls.rootCertificates;
-  return [...defaults, readFile(process.env.NODE_EXTRA_CA_CERTS), bundle].join("\n");
+  // Any `ca` option replaces all defaults. Those can include the system's CAs.
+  return [...tls.getCACertificates(), readFile(process.env.NODE_EXTRA_CA_CERTS), bundle].join("\n");
 }
 
 let shared: { readonly ca: string | undefined; readonly agent: https.Agent } | undefined;

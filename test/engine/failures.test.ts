@@ -1,12 +1,10 @@
-// CI runs a sample. The full run takes each route through every host, SDK and way to handle errors, and each other row
+// CI runs a sample. The full run takes each route through every host and way to handle errors, and each other row
 // through the combination that forgives least. FAILURES=all runs every combination of every row.
 import type { UpOptions } from "@pulumi/pulumi/automation";
 import { deepEqual, doesNotMatch, equal, match, notEqual, ok } from "assert/strict";
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "fs";
 import { join } from "path";
 import { parse, stringify } from "yaml";
-import { buildExample } from "../../hack/tools/examples";
-import { dependencies } from "../../hack/tools/pulumi-sdk/package.json";
 import { findOnPath } from "../../lib/util/executable";
 import { Deployment } from "../support/engine/failures/deployment";
 import { getLockFile, readLockStore } from "../support/engine/failures/lock-store";
@@ -19,8 +17,6 @@ import { isFullRun, itInFullRun } from "../support/runner/scope";
 import { findToolOrSkip } from "../support/runner/tools";
 import { Kube, startControlPlane } from "../support/system/kube";
 
-const sdks = ["newest", "oldest"] as const;
-
 const optionSets = {
   "no options": {},
   "--continue-on-error": { continueOnError: true },
@@ -31,29 +27,27 @@ const optionSets = {
 
 interface Combination {
   readonly host: Host;
-  readonly sdk: (typeof sdks)[number];
   readonly options: keyof typeof optionSets;
 }
 
 const combinations = hosts.flatMap((host) =>
-  sdks.flatMap((sdk) => Object.keys(optionSets).map((options) => ({ host, sdk, options }) as Combination)),
+  Object.keys(optionSets).map((options) => ({ host, options }) as Combination),
 );
 
-function isSelected({ isRoute = false }: Failure, { host, sdk, options }: Combination): boolean {
+function isSelected({ isRoute = false }: Failure, { host, options }: Combination): boolean {
   if (process.env.FAILURES === "all") return true;
 
-  const isNewestInline = host === "inline" && sdk === "newest";
-  if (isNewestInline && options === "--continue-on-error") return isRoute || isFullRun;
+  const isInline = host === "inline";
+  if (isInline && options === "--continue-on-error") return isRoute || isFullRun;
 
   const isAboutErrors = options === "no options" || options === "--continue-on-error";
-  return isFullRun && isRoute && (isAboutErrors || isNewestInline);
+  return isFullRun && isRoute && (isAboutErrors || isInline);
 }
 
 describe("a failed update", function () {
   this.timeout("15m");
   const defer = useCleanups();
   let kube: Kube;
-  let newestSdk: string;
   let instances: Deployment;
   let pods: Promise<Deployment> | undefined;
 
@@ -71,11 +65,10 @@ describe("a failed update", function () {
   }
 
   const getPods = () => (pods ??= deploy("dev"));
-  const getSdkDir = (sdk: Combination["sdk"]) => (sdk === "newest" ? newestSdk : undefined);
 
   async function assertDeletesNothing(
     failure: Failure,
-    { host, sdk, options }: Combination,
+    { host, options }: Combination,
     { cli, ...overrides }: Partial<Scenario> & { cli?: string } = {},
   ): Promise<string> {
     const { hasServerPods, prepare, change, behavior, fault, error = new RegExp(injectedMessage) } = failure;
@@ -85,7 +78,7 @@ describe("a failed update", function () {
     const before = deployment.listResources();
 
     const scenario = { host, args: deployment.getArgs(change), options: optionSets[options], behavior, fault };
-    const { status, text } = await deployment.update({ ...scenario, ...overrides }, { sdkDir: getSdkDir(sdk), cli });
+    const { status, text } = await deployment.update({ ...scenario, ...overrides }, cli);
 
     const after = deployment.listResources();
     const gone = before.filter((resource) => !after.includes(resource));
@@ -102,7 +95,6 @@ describe("a failed update", function () {
   before(async function () {
     await requirePulumi(this);
     await findToolOrSkip(this, "kube-apiserver");
-    newestSdk = await buildExample("pulumi-sdk");
     kube = await startControlPlane();
     defer(() => kube.stop());
 
@@ -115,17 +107,16 @@ describe("a failed update", function () {
 
   for (const [name, failure] of Object.entries(failures)) {
     for (const combination of combinations.filter((candidate) => isSelected(failure, candidate))) {
-      const { host, sdk, options } = combination;
-      it(`deletes nothing after ${name}: ${host}, ${sdk} SDK, ${options}`, () =>
-        assertDeletesNothing(failure, combination));
+      const { host, options } = combination;
+      it(`deletes nothing after ${name}: ${host}, ${options}`, () => assertDeletesNothing(failure, combination));
     }
   }
 
-  const inline = { host: "inline", sdk: "newest", options: "no options" } as const;
+  const inline = { host: "inline", options: "no options" } as const;
   const readLock = () => readLockStore(getLockFile(instances.project.regionFile));
 
   for (const [name, failure] of Object.entries(failures).filter(([, { isRoute }]) => isRoute)) {
-    for (const combination of [inline, { ...inline, host: "cli", sdk: "oldest" } as const]) {
+    for (const combination of [inline, { ...inline, host: "cli" } as const]) {
       const define = combination === inline && failure.behavior === "reads a missing output" ? it : itInFullRun;
 
       define(`reports ${name} although the SDK's messages are held up: ${combination.host}`, () =>
@@ -135,27 +126,23 @@ describe("a failed update", function () {
   }
 
   for (const [name, ending] of Object.entries(endings)) {
-    for (const sdk of sdks) {
-      const define = ending.isRoute && sdk === "newest" ? it : itInFullRun;
+    const define = ending.isRoute ? it : itInFullRun;
 
-      define(`frees the lock for an immediate retry after ${name}: ${sdk} SDK`, async () => {
-        const retry = { isFirst: true, retryArgs: instances.getArgs({ raftMultiplier: 3 }) };
-        const text = await assertDeletesNothing(ending, { ...inline, sdk }, retry);
+    define(`frees the lock for an immediate retry after ${name}`, async () => {
+      const retry = { isFirst: true, retryArgs: instances.getArgs({ raftMultiplier: 3 }) };
+      const text = await assertDeletesNothing(ending, inline, retry);
 
-        match(text, /the lock was written [1-9][^]*the second update succeeded/);
-        equal(readLock().entry, undefined);
-      });
-    }
+      match(text, /the lock was written [1-9][^]*the second update succeeded/);
+      equal(readLock().entry, undefined);
+    });
 
     if (ending.fault) continue;
-    for (const sdk of sdks) {
-      itInFullRun(`frees the lock after ${name}: cli, ${sdk} SDK`, async () => {
-        await assertDeletesNothing(ending, { ...inline, host: "cli", sdk });
+    itInFullRun(`frees the lock after ${name}: cli`, async () => {
+      await assertDeletesNothing(ending, { ...inline, host: "cli" });
 
-        ok(readLock().writes > 0);
-        equal(readLock().entry, undefined);
-      });
-    }
+      ok(readLock().writes > 0);
+      equal(readLock().entry, undefined);
+    });
   }
 
   it("does not fail another stack that the same process is updating", async () => {
@@ -235,28 +222,25 @@ describe("a failed update", function () {
     });
   });
 
-  for (const sdk of sdks) {
-    itInFullRun(`can be followed by one that succeeds and deletes, in the same process: ${sdk} SDK`, async () => {
-      instances.reset();
-      const args = instances.getArgs({ datacenter: "other" });
-      const scenario = {
-        host: "inline",
-        args,
-        retryArgs: instances.getArgs(),
-        options: optionSets["--exclude"],
-      } as const;
-      const { text } = await instances.update(scenario, { sdkDir: getSdkDir(sdk) });
+  itInFullRun("can be followed by one that succeeds and deletes, in the same process", async () => {
+    instances.reset();
+    const args = instances.getArgs({ datacenter: "other" });
+    const scenario = {
+      host: "inline",
+      args,
+      retryArgs: instances.getArgs(),
+      options: optionSets["--exclude"],
+    } as const;
+    const { text } = await instances.update(scenario);
 
-      equal(text.includes(`SDK ${dependencies["@pulumi/pulumi"]}`), sdk === "newest");
-      match(text, /up\(\) failed[^]*the second update succeeded/);
-      ok(!instances.listResources().some((resource) => resource.includes("::obsolete ")));
-    });
-  }
+    match(text, /up\(\) failed[^]*the second update succeeded/);
+    ok(!instances.listResources().some((resource) => resource.includes("::obsolete ")));
+  });
 
   itInFullRun("does not result from a missing output that the program recovers from", async () => {
     instances.reset();
     const scenario = { host: "inline", args: instances.getArgs(), behavior: "recovers" } as const;
-    const { status, text } = await instances.update(scenario, { sdkDir: newestSdk });
+    const { status, text } = await instances.update(scenario);
 
     equal(status, 0, text);
   });
@@ -273,7 +257,7 @@ describe("a failed update", function () {
 
   describe("that looks like a destroy", () => {
     const move = { sites: [], hasServerPods: true, change: { "cluster.namespace": "other" } };
-    const combination = { host: "cli", sdk: "oldest", options: "--continue-on-error" } as const;
+    const combination = { host: "cli", options: "--continue-on-error" } as const;
 
     it("is rejected if `ps` splits its message", async () => {
       const failure = { ...move, fault: { hasNoProc: true }, error: /consul:cluster\.namespace/ };

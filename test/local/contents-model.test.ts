@@ -190,7 +190,7 @@ describe("the contents sync in random histories", function () {
   }
 
   it("loses no declared or unmanaged key, and leaves no difference after a successful sync", async () => {
-    const property = fc.asyncProperty(fc.array(event, { minLength: 60, maxLength: 60 }), async (events) => {
+    const property = fc.property(fc.array(event, { minLength: 60, maxLength: 60 }), async (events) => {
       await test.reset();
       await test.consul.putKeys({ "config/x/unmanaged": "manual" });
       const model: Model = {
@@ -217,7 +217,8 @@ describe("the contents sync in random histories", function () {
       seed: Number(MODEL_SEED),
       numRuns: Number(MODEL_RUNS),
       endOnFailure: true,
-      includeErrorInReport: true,
+      noDefaultPlugins: true,
+      plugins: [fc.defaultReporter({ includeErrorInReport: true })],
     });
     console.log(`      syncs: ${JSON.stringify(outcomes)}`);
     ok(Object.values(outcomes).every((count) => count > 0));

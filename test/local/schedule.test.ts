@@ -272,7 +272,7 @@ describe("the schedule", function () {
 
     for (const [name, team] of Object.entries(teams)) {
       it(`changes nothing that no person deployed, for a team with ${name}`, async () => {
-        const property = fc.asyncProperty(nights, async (week) => {
+        const property = fc.property(nights, async (week) => {
           createDeployedStack({}, team.firstDeployment);
           let isRepeatable = true;
           let n = 1;
@@ -297,7 +297,7 @@ describe("the schedule", function () {
         await fc.assert(property, {
           seed: name.length,
           numRuns: isFullRun ? 10 : 2,
-          unbiased: true,
+          plugins: [fc.unbiased()],
           endOnFailure: true,
         });
       });

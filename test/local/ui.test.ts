@@ -45,7 +45,7 @@ async function startFakeCloudAssistant(address: string, port: number) {
     let target: ReturnType<typeof connect> | undefined;
     setTimeout(() => {
       const connection = connect({ host: address, port }, () => (target = connection));
-      connection.on("data", (data) => {
+      connection.on("data", (data: Buffer) => {
         for (let offset = 0; offset < data.length; offset += 2048) {
           socket.send(createOutputFrame(data.subarray(offset, offset + 2048)));
         }

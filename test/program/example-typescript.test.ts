@@ -60,7 +60,7 @@ describe("the TypeScript example, in a separate repository with the outputs pack
     const types = { types: ["node"], typeRoots: [join(directory, "node_modules/@types")] };
     const options = { target: "es2022", strict: true, esModuleInterop: true, skipLibCheck: true, noEmit: true };
     return JSON.stringify({
-      compilerOptions: { ...options, ...types, module, moduleResolution },
+      compilerOptions: { ...options, ...types, module, moduleResolution, ignoreDeprecations: "6.0" },
       include: ["index.ts"],
     });
   }

@@ -101,7 +101,7 @@ describe("the label consul-alicloud/app", function () {
   });
 
   it("only adds, is idempotent, and rejects no valid pod of a listed application", async () => {
-    const property = fc.asyncProperty(generatePod(["orders", "slow", "reports"]), async (pod) => {
+    const property = fc.property(generatePod(["orders", "slow", "reports"]), async (pod) => {
       const twin = await admitTwin(pod);
       const once = await admit(pod);
 

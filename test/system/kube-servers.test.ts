@@ -148,7 +148,7 @@ describe("Consul servers on a real API server", function () {
     for (const service of ["consul-server", "consul-api"]) {
       await kube.waitFor(`${service} has three endpoints`, async () => {
         const [slice] = await listSlices(service);
-        assert.deepEqual(slice?.endpoints.flatMap(({ addresses }) => addresses).sort(), addresses);
+        assert.deepEqual(slice?.endpoints?.flatMap(({ addresses }) => addresses).sort(), addresses);
         assert.ok(slice.ports?.some(({ name, port }) => name === "https" && port === 8501));
       });
     }
@@ -156,7 +156,7 @@ describe("Consul servers on a real API server", function () {
     // A pod gets a DNS record if its endpoint has a hostname.
     const [slice] = await listSlices("consul-server");
     assert.deepEqual(
-      slice?.endpoints.map(({ hostname }) => hostname).sort(),
+      slice?.endpoints?.map(({ hostname }) => hostname).sort(),
       [0, 1, 2].map((n) => `consul-server-${n}`),
     );
   });

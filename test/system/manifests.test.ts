@@ -132,7 +132,7 @@ describe("client agent manifests on a real API server", function () {
         async () => {
           const labelSelector = `kubernetes.io/service-name=${name}`;
           const { items } = await discovery.listNamespacedEndpointSlice({ namespace, labelSelector });
-          const endpoints = items.flatMap((slice) => slice.endpoints);
+          const endpoints = items.flatMap((slice) => slice.endpoints ?? []);
           assert.equal(endpoints.length, 11, `endpoints of ${name}`);
 
           const actual = endpoints.map(({ nodeName, addresses, conditions }) =>
@@ -242,7 +242,7 @@ describe("client agent manifests on a real API server", function () {
       await kube.waitFor(`the endpoints of ${name} are updated`, async () => {
         const labelSelector = `kubernetes.io/service-name=${name}`;
         const { items } = await discovery.listNamespacedEndpointSlice({ namespace, labelSelector });
-        const conditions = items.flatMap(({ endpoints }) => endpoints.map(({ conditions }) => conditions));
+        const conditions = items.flatMap(({ endpoints = [] }) => endpoints.map(({ conditions }) => conditions));
 
         // kube-proxy routes by "ready". "serving" proves that the controller has seen the pods become unready.
         assert.deepEqual(

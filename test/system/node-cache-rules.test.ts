@@ -130,7 +130,7 @@ describe("the node-local cache, in front of scripted agents", function () {
     const value = fc.oneof(fc.constantFrom("", "0", "7", "&consistent", "?index=1"), fc.string({ unit: "grapheme" }));
     const parameter = fc.tuple(fc.oneof(name, name.map(escapeFirst)), value.map(encodeURIComponent));
 
-    const property = fc.asyncProperty(fc.array(parameter, { maxLength: 3 }), async (parameters) => {
+    const property = fc.property(fc.array(parameter, { maxLength: 3 }), async (parameters) => {
       const query = parameters.map((parts) => parts.join("=")).join("&");
       const parsed = new URLSearchParams(query);
       const mustBeCurrent = parsed.has("consistent") || parsed.getAll("index").some((index) => !/^0?$/.test(index));
@@ -194,7 +194,7 @@ describe("the node-local cache, in front of scripted agents", function () {
     );
     const name = fc.constantFrom("token", "%74oken", "Token");
 
-    const property = fc.asyncProperty(name, fc.array(piece, { maxLength: 3 }), async (name, pieces) => {
+    const property = fc.property(name, fc.array(piece, { maxLength: 3 }), async (name, pieces) => {
       const query = `${name}=${pieces.join("")}`;
       const parameter = new URLSearchParams(query).get("token") ?? "";
 

@@ -1,8 +1,8 @@
 import { deepEqual, equal, match, ok, rejects, throws } from "assert/strict";
 import { execFile, spawnSync } from "child_process";
-import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, renameSync, writeFileSync } from "fs";
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from "fs";
 import { createRequire } from "module";
-import { delimiter, dirname, join, resolve } from "path";
+import { delimiter, join, resolve } from "path";
 import ts from "typescript";
 import { promisify } from "util";
 import { Preview } from "../../cli/commands/preview/format";
@@ -26,11 +26,10 @@ import { copyTrackedFiles } from "../support/project/package";
 import { collectHints } from "../support/cli/hints";
 import { itInFullRun } from "../support/runner/scope";
 import { useTempDir } from "../support/runner/temp-dir";
-import { findToolOrSkip } from "../support/runner/tools";
 import { describeGeneratedJobs } from "./package/generated-jobs";
 
-// Tests the npm package as users install it: from a tarball and from a git URL. It runs on Node 24, with the
-// newest peers from the registry. The e2e suite installs it with the Node that runs the tests.
+// Tests the npm package as users install it: from a tarball and from a git URL. It gets the newest peers from the
+// registry.
 
 /** Returns VPC and vSwitch IDs in Alibaba Cloud's format. */
 class CloudProviders extends FixtureProviders {
@@ -49,16 +48,11 @@ describe("the package", function () {
   const directory = useTempDir();
   let project: string;
   let tarball: string;
-  let node: string;
-  const originalPath = process.env.PATH;
 
   const run = async (cwd: string, command: string, ...args: readonly string[]) =>
     (await promisify(execFile)(command, args, { cwd, maxBuffer: 1 << 26 })).stdout;
 
-  before(async function () {
-    node = realpathSync(await findToolOrSkip(this, "node-24"));
-    process.env.PATH = dirname(node) + delimiter + (originalPath ?? "");
-
+  before(async () => {
     project = join(directory, "project");
     mkdirSync(project);
     await run(programDir, "npm", "pack", "--pack-destination", directory);
@@ -66,16 +60,13 @@ describe("the package", function () {
     writeFileSync(join(project, "package.json"), JSON.stringify({ name: "mine", private: true }));
     await run(project, "npm", "install", "--ignore-scripts", "--no-audit", tarball);
   });
-  after(() => {
-    process.env.PATH = originalPath;
-  });
 
   function runCli(cwd: string, args: readonly string[], env: NodeJS.ProcessEnv = {}) {
     const cli = join(project, "node_modules/.bin/consul-alicloud");
     return spawnSync(cli, args, { cwd, encoding: "utf8", env: { ...process.env, ...env } });
   }
 
-  it("is installed on Node 24, with the newest release of every peer", async () => {
+  it("is installed with the newest release of every peer", async () => {
     const { peerDependencies } = require("../../package.json") as { peerDependencies: Record<string, string> };
     const outdated = spawnSync("npm", ["outdated", "--all", "--json", ...Object.keys(peerDependencies)], {
       cwd: project,
@@ -83,7 +74,6 @@ describe("the package", function () {
     });
     const entries = Object.values(JSON.parse(outdated.stdout) as Record<string, { current: string; wanted: string }>);
 
-    match(await run(project, "node", "--version"), /^v24\./);
     deepEqual(
       entries.flat().filter(({ current, wanted }) => current !== wanted),
       [],
@@ -230,7 +220,7 @@ ${change}`;
     writeFileSync(join(project, "index.ts"), text);
     writeFileSync(join(project, "Pulumi.yaml"), "name: mine\nruntime: { name: nodejs, options: {} }\n");
     const config = { "alicloud:region": region };
-    const result = await runProcess("prod", new CloudProviders(prodOutputs), { directory: project, config, node });
+    const result = await runProcess("prod", new CloudProviders(prodOutputs), { directory: project, config });
     equal(result.exitCode, 0, result.log + result.output);
     return result;
   };

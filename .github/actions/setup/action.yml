@@ -4,15 +4,12 @@ inputs:
   pulumi:
     description: "Set to true to also install the Pulumi CLI"
     default: "false"
-  node:
-    description: Node version
-    default: "22"
 runs:
   using: composite
   steps:
     - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
       with:
-        node-version: ${{ inputs.node }}
+        node-version: 26
         cache: npm
     - run: npm ci
       shell: bash

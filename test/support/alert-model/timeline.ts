@@ -111,6 +111,10 @@ function buildTimelines(servers: number): fc.Arbitrary<Timeline> {
 }
 
 /** A longer list starts with the shorter one of the same seed. */
-export function generateTimelines(seed: number, count: number): Timeline[] {
-  return fc.sample(fc.constantFrom(3, 3, 5).chain(buildTimelines), { seed, numRuns: count, unbiased: true });
+export function generateTimelines(seed: number, count: number): Promise<Timeline[]> {
+  return fc.sample<Timeline>(fc.constantFrom(3, 3, 5).chain(buildTimelines), {
+    seed,
+    numRuns: count,
+    plugins: [fc.unbiased()],
+  });
 }

@@ -75,7 +75,7 @@ export function queryDns(
       const socket = connect(server.port, server.address, () => socket.write(streamEncode(query)));
       close = () => socket.destroy();
       let received = Buffer.alloc(0);
-      socket.once("error", finish).on("data", (data) => {
+      socket.once("error", finish).on("data", (data: Buffer) => {
         received = Buffer.concat([received, data]);
         if (received.length < 2 || received.length < 2 + received.readUInt16BE(0)) return;
         finish(streamDecode(received), received.length - 2);

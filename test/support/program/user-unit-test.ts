@@ -1,19 +1,17 @@
 // A user's unit test, with the mocks of Pulumi's guide. It prints what the clusters in its argument declare and attempt.
 import * as pulumi from "@pulumi/pulumi";
-import { version } from "@pulumi/pulumi/version";
 import childProcess from "child_process";
 import { Server, Socket } from "net";
 import { resolveIfKnown } from "../../../components/pulumi/resolve-output";
 import { ConsulCluster, ConsulClusterArgs } from "../../../stacks/component";
 
 export interface UnitTestReport {
-  readonly version: string;
   readonly attempts: string[];
   /** The types of the resources of each run. */
   readonly runs: string[][];
 }
 
-const report: UnitTestReport = { version, attempts: [], runs: [] };
+const report: UnitTestReport = { attempts: [], runs: [] };
 
 function forbid(target: object, method: string): void {
   Reflect.set(target, method, () => {

@@ -182,7 +182,8 @@ export async function compareWithAgent(cluster: Cluster, seed: number, repetitio
   const tally = { identical: 0, answeredByCache: 0, registeredLater: 0, inconclusive: 0 };
   const run = { cluster, sessions: [await createSession(), await createSession()], tally };
 
-  for (const [round, { fault, scripts }] of generateHistory(seed, faults, repetitions).entries()) {
+  const history = await generateHistory(seed, faults, repetitions);
+  for (const [round, { fault, scripts }] of history.entries()) {
     const clients = scripts.map((script, index) => new Client(run, `round${round}-client${index}`, fault, script));
     const play = (phase: keyof Script) => Promise.all(clients.map((client) => client.play(phase)));
 

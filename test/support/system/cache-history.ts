@@ -58,7 +58,11 @@ const serviceScript = buildScript([get("read", "agent/service/NAME")], (Port) =>
 ]);
 
 /** Each fault occurs once before any is repeated. */
-export function generateHistory<Fault>(seed: number, faults: Fault[], repetitions: number): Round<Fault>[] {
+export async function generateHistory<Fault>(
+  seed: number,
+  faults: Fault[],
+  repetitions: number,
+): Promise<Round<Fault>[]> {
   const clients = fc.tuple(
     ...Array.from({ length: 6 }, () => keyScript),
     lockScript,
@@ -70,5 +74,5 @@ export function generateHistory<Fault>(seed: number, faults: Fault[], repetition
     .shuffledSubarray(faults, { minLength: faults.length })
     .chain((order) => fc.tuple(...order.map((fault) => clients.map((scripts) => ({ fault, scripts })))));
 
-  return fc.sample(rounds, { seed, numRuns: repetitions, unbiased: true }).flat();
+  return (await fc.sample<Round<Fault>[]>(rounds, { seed, numRuns: repetitions, plugins: [fc.unbiased()] })).flat();
 }

@@ -113,18 +113,12 @@ describe("the GitHub and GitLab pipelines", () => {
     ok(gitlabJobs.offline?.script?.includes(offlinePreviews));
   });
 
-  it("run the unit and program suites on the minimum Node version and on each later LTS release", () => {
-    const minimumVersion = /[\d.]+/.exec(packageJson.engines.node)?.[0] ?? "none";
-    const githubJob = getWorkflow("preview.yml").jobs.node;
+  it("run on the Node version that the package requires", () => {
+    const versions = `${setupAction}${readProjectFile(".gitlab-ci.yml")}`.matchAll(
+      /(?:node-version: |nodejs-|--using=)(\d+)/g,
+    );
 
-    // On GitHub, the other jobs cover the setup action's default version.
-    deepEqual(githubJob?.strategy?.matrix.node, [minimumVersion, "24"]);
-    equal(/node:\n[^]*?default: "(\d+)"/.exec(setupAction)?.[1], "22");
-    deepEqual(gitlabJobs.node?.parallel, { matrix: [{ NODE: [minimumVersion, "22", "24"] }] });
-
-    for (const script of [githubJob.steps?.at(-1)?.run, gitlabJobs.node.script?.join(" && ")]) {
-      equal(script, "npm run test:unit && npm run test:program");
-    }
+    deepEqual(new Set(versions.map(([, version]) => `>=${version}`)), new Set([packageJson.engines.node]));
   });
 
   it("run every shard of .ci/run for a pull request, and of the full tier before a release", () => {

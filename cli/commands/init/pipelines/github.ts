@@ -158,7 +158,7 @@ function renderSetupSteps(args: PipelineArgs, fetchDepth: number): string {
   return `      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { persist-credentials: false, fetch-depth: ${fetchDepth} }
       - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
-        with: { node-version: 22 }
+        with: { node-version: 26 }
       - name: Install the packages
         working-directory: ${quote(args.installation.directory)}
         run: |

@@ -38,7 +38,7 @@ export function renderGitlabPipeline(args: PipelineArgs): string {
   return `# Previews merge requests, deploys the default branch, and checks every stack on a schedule.
 # Needs variables and a schedule: see ${formatPortableDocsPath("operations/pipelines.md")}.
 .consul:
-  image: pulumi/pulumi-nodejs:${pulumiVersion}
+  image: pulumi/pulumi-nodejs-26:${pulumiVersion}
   stage: deploy
   needs: []
   timeout: 3h

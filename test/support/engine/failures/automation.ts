@@ -1,6 +1,5 @@
 // A user's deployment script. It does not call `process.exit`, so the test also notices what keeps it running.
 import { LocalWorkspace, Stack } from "@pulumi/pulumi/automation";
-import { version } from "@pulumi/pulumi/version";
 import { readLockStore } from "./lock-store";
 import { readScenario, Scenario } from "./scenario";
 
@@ -26,7 +25,6 @@ async function duringOtherUpdate(work: () => Promise<void>): Promise<void> {
 }
 
 async function main(scenario: Scenario): Promise<void> {
-  console.log(`SDK ${version}`);
   const stack = await LocalWorkspace.selectStack({ stackName: process.argv[2] ?? "", workDir: "." }, { envVars });
   try {
     await update(stack, scenario);

@@ -17,13 +17,6 @@ const node = `node --require ${shellQuote(require.resolve("../../../../lib/types
 /** An update that has not ended by then never will. */
 const hangTimeoutMs = 240_000;
 
-interface Launch {
-  /** A project whose SDK replaces this checkout's. */
-  readonly sdkDir?: string | undefined;
-  /** Replaces `pulumi` in the command line. */
-  readonly cli?: string | undefined;
-}
-
 /** A stack that is deployed once. Every host can update it, and `reset` undoes that. */
 export class Deployment {
   readonly project: Project;
@@ -72,14 +65,12 @@ export class Deployment {
     return checkpoint.latest.resources.map(({ urn, id = "" }) => `${urn} ${id}`);
   }
 
-  /** The status is null if the update hangs. */
-  update(scenario: Scenario, { sdkDir, cli = "pulumi" }: Launch = {}): ReturnType<Project["run"]> {
-    const selectSdk = `NODE_OPTIONS="$NODE_OPTIONS --require ${join(__dirname, "select-sdk.js")}"`;
-    const variables = [
-      `FAILURE_SCENARIO=${shellQuote(JSON.stringify(scenario))}`,
-      "UPDATE_PROCESS_GROUP=$$",
-      ...(sdkDir ? [`PULUMI_SDK_DIR=${shellQuote(sdkDir)}`, selectSdk] : []),
-    ];
+  /**
+   * The status is null if the update hangs.
+   * @param cli replaces `pulumi` in the command line
+   */
+  update(scenario: Scenario, cli = "pulumi"): ReturnType<Project["run"]> {
+    const variables = [`FAILURE_SCENARIO=${shellQuote(JSON.stringify(scenario))}`, "UPDATE_PROCESS_GROUP=$$"];
     const command = ["inline", "local"].includes(scenario.host)
       ? `${node} ${shellQuote(join(__dirname, "automation.ts"))} ${this.stack}`
       : `${this.project.up.replace("pulumi", () => cli)} ${formatFlags(scenario.options)}`;

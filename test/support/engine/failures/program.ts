@@ -41,8 +41,7 @@ function readApplicationInput({ behavior }: Scenario): pulumi.Input<string> {
   if (behavior !== "reads a missing output" && behavior !== "recovers") return "";
 
   const { datacenter } = consulOutputs(new pulumi.StackReference(`organization/consul/${pulumi.getStack()}`));
-  const newestSdk = pulumi as unknown as { recover<T>(output: T, fallback: () => string): T };
-  return behavior === "recovers" ? newestSdk.recover(datacenter, () => "") : datacenter;
+  return behavior === "recovers" ? pulumi.recover(datacenter, () => "") : datacenter;
 }
 
 function createCluster({ host, args: plainArgs, behavior }: Scenario): Cluster {

@@ -169,7 +169,7 @@ describe("editing a stack file", () => {
     assert.equal(after, before.replace("app-149", "app-149, tokenGeneration: 2"));
   });
 
-  it("sets and removes a key in any layout", () => {
+  it("sets and removes a key in any layout", async () => {
     const key = fc.constantFrom("a", "b", "c");
     const value = fc.oneof(fc.nat(), fc.string(), fc.array(fc.nat()), fc.dictionary(key, fc.array(fc.string())));
     const layout = fc.record({
@@ -192,6 +192,6 @@ describe("editing a stack file", () => {
         assert.deepEqual(parse(after), JSON.parse(JSON.stringify(expected)));
       },
     );
-    fc.assert(edits, { seed: 1, numRuns: 100 });
+    await fc.assert(edits, { seed: 1, numRuns: 100 });
   });
 });

@@ -165,9 +165,9 @@ config:
     throws(() => load("{ 2026-12-01: reviewed }"), /Quote it in the stack file: "2026-12-01"/);
   });
 
-  it("round-trips any value, in flow or block style", () => {
-    fc.assert(
-      fc.property(yamlValue, fc.infiniteStream(yamlStyle), (value, styles) => {
+  it("round-trips any value, in flow or block style", async () => {
+    await fc.assert(
+      fc.property(yamlValue, fc.iterator(yamlStyle, { minLength: Infinity }), (value, styles) => {
         const file = `config:\n  consul:key: ${renderYaml({ v: value }, "    ", styles)}\n`;
 
         deepEqual(parseConfigValue(read(file).config, "consul:key"), { v: value }, file);

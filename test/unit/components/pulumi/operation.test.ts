@@ -11,7 +11,7 @@ import {
 } from "../../../../components/pulumi/operation";
 
 describe("parseOperation", () => {
-  it("finds the command among any flags, even if their values are commands", () => {
+  it("finds the command among any flags, even if their values are commands", async () => {
     const commands = [...operationsByCommand.keys()];
     const flag = fc.oneof(
       fc.tuple(fc.constantFrom(...globalSwitches, "-v=3", "-Cdestroy", "--stack=refresh")),
@@ -26,7 +26,7 @@ describe("parseOperation", () => {
       (before, command, after) =>
         equal(parseOperation([...before.flat(), command, ...after.flat()]), operationsByCommand.get(command)),
     );
-    fc.assert(property, { seed: 1 });
+    await fc.assert(property, { seed: 1 });
   });
 
   it("assumes an update if it knows no command", () => {
@@ -80,7 +80,7 @@ describe("readFlagValues", () => {
 describe("parseSplitOperation", () => {
   const parse = (line: string) => parseSplitOperation(line.split(" "));
 
-  it("never takes an update for another operation, whatever the values of its flags", () => {
+  it("never takes an update for another operation, whatever the values of its flags", async () => {
     const text = fc.array(fc.constantFrom(...operationsByCommand.keys(), "scale", "-e", "--stack"), { minLength: 1 });
     const flag = fc.tuple(fc.constantFrom("--message ", "--message=", "-m", "-e -C "), text);
     const flags = fc.array(flag.map(([name, words]) => name + words.join(" ")));
@@ -88,7 +88,7 @@ describe("parseSplitOperation", () => {
     const property = fc.property(flags, flags, (before, after) =>
       equal(parse([...before, "up", ...after].join(" ")), "update"),
     );
-    fc.assert(property, { seed: 1 });
+    await fc.assert(property, { seed: 1 });
   });
 
   it("finds a command that comes first, or that no other word contradicts", () => {

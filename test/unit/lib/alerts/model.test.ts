@@ -36,8 +36,8 @@ describe("alerts on a simulated cluster", function () {
   });
 
   const count = isFullRun ? 200 : 6;
-  it(`are neither silent nor a flood in ${count} random timelines of seed ${seed}`, () => {
-    const timelines = generateTimelines(seed, count);
+  it(`are neither silent nor a flood in ${count} random timelines of seed ${seed}`, async () => {
+    const timelines = await generateTimelines(seed, count);
     const failures = simulate(timelines).flatMap((history, i) => {
       const timeline = timelines[i];
       return timeline

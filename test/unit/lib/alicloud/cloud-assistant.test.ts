@@ -71,7 +71,7 @@ describe("runCommand", () => {
 
   it("returns any text unchanged, on both sides of the limit", async () => {
     const text = fc.tuple(fc.string({ unit: "binary" }), fc.constantFrom(0, 17_890, 17_900, 17_901, 30_000));
-    const property = fc.asyncProperty(text, async ([start, length]) => {
+    const property = fc.property(text, async ([start, length]) => {
       const output = start + "\r\n".repeat(length).slice(0, length);
       deepEqual(await print(output), { output });
     });

@@ -159,7 +159,7 @@ describe("the contents folder", () => {
     );
   });
 
-  it("round-trips arbitrary keys, with file names that do not collide on any file system", () => {
+  it("round-trips arbitrary keys, with file names that do not collide on any file system", async () => {
     const namePieces =
       "a|A|b|config|Config|ü|u\u0308|Ü|%|%41|%value|%bytes|:|\\|..|.| |~|#|.DS_Store|CON|nul.txt|配置|😀|\n|*|.git|/.consulignore|x.yml|/|/|/|/|\u0001";
     const textPieces = ["a", "\n", "\r\n", "\r", "ü", "\ufeff", "\t", "\0", "😀", "\u001b", " ", "Сʱ", "<<<<<<< "];
@@ -184,10 +184,10 @@ describe("the contents folder", () => {
       const spellings = readdirSync(folder, { recursive: true }).map((path) => String(path).toLowerCase().normalize());
       equal(new Set(spellings).size, spellings.length);
     });
-    fc.assert(property, { seed: 1 });
+    await fc.assert(property, { seed: 1 });
   });
 
-  it("keeps the spelling of any number in a string field, in YAML, JSON and HCL", () => {
+  it("keeps the spelling of any number in a string field, in YAML, JSON and HCL", async () => {
     const property = fc.property(fc.stringMatching(/^-?[1-9]\d{0,3}(\.\d{1,20}0?)?$/), (number) => {
       addFiles({
         "entries/a.yml": `Kind: service-defaults\nName: a\nMeta: {v: ${number}, t: "x 1.10"}\nMaxInboundConnections: 1.0`,
@@ -197,7 +197,7 @@ describe("the contents folder", () => {
       const fields = (Object.values(readValues()) as Json[]).map((entry) => [entry.Meta, entry.MaxInboundConnections]);
       deepEqual(fields, Array(3).fill([{ v: number, t: "x 1.10" }, 1]));
     });
-    fc.assert(property, { seed: 1, numRuns: 30, examples: [["1.10"], ["12345678901234567890"], ["1e3"]] });
+    await fc.assert(property, { seed: 1, numRuns: 30, examples: [["1.10"], ["12345678901234567890"], ["1e3"]] });
   });
 
   it("keeps YAML's other unquoted scalars as text", () => {

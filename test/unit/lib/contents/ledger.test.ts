@@ -4,7 +4,7 @@ import { valueDigest } from "../../../../lib/contents/compare";
 import { decodeShard, encodeShard, LedgerRecord, ownerOf, shardOf } from "../../../../lib/contents/ledger";
 
 describe("the contents ledger", () => {
-  it("stores any name on one line", () => {
+  it("stores any name on one line", async () => {
     const text = fc.oneof(fc.string({ unit: "binary" }), fc.string({ unit: "binary-ascii" }));
     const property = fc.property(text, text, fc.integer({ min: 1 }), (name, stack, index) => {
       const record: LedgerRecord = { owner: ownerOf("consul", stack), kind: "keys", name, folder: name, index };
@@ -15,7 +15,7 @@ describe("the contents ledger", () => {
         [3, 4, 1],
       );
     });
-    fc.assert(property, { seed: 1 });
+    await fc.assert(property, { seed: 1 });
   });
 
   // These are stored in users' clusters and snapshots. The expected values come from Python's hashlib.

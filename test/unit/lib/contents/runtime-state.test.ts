@@ -29,11 +29,11 @@ describe("runtimeStateReason", () => {
     });
   }
 
-  it("accepts other compressed values, even if they are corrupt", () => {
+  it("accepts other compressed values, even if they are corrupt", async () => {
     const property = fc.property(fc.uint8Array(), (bytes) => {
       equal(runtimeStateReason(key("a", gzipSync(bytes))), undefined);
       equal(runtimeStateReason(key("a", Buffer.concat([gzipSync("").subarray(0, 10), bytes]))), undefined);
     });
-    fc.assert(property, { seed: 1 });
+    await fc.assert(property, { seed: 1 });
   });
 });

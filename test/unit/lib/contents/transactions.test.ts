@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { Operation, packOperations, transaction } from "../../../../lib/contents/transactions";
 
 describe("packOperations", () => {
-  it("keeps every operation, respects Consul's limits, and does not split a group that fits", () => {
+  it("keeps every operation, respects Consul's limits, and does not split a group that fits", async () => {
     const property = fc.property(fc.array(fc.tuple(fc.integer({ min: 1, max: 200 }), fc.nat(8000))), (shapes) => {
       const groups = shapes.map(([length, size], group) =>
         Array.from({ length }, (_, i): Operation => ({
@@ -22,6 +22,6 @@ describe("packOperations", () => {
         ok(packed.some((operations) => group.every((operation) => operations.includes(operation))));
       }
     });
-    fc.assert(property, { seed: 1, numRuns: 20 });
+    await fc.assert(property, { seed: 1, numRuns: 20 });
   });
 });

@@ -5,10 +5,13 @@ import { decodeDense, encodeDense, pythonDecoder } from "../../../../lib/instanc
 
 describe("the dense encoding", () => {
   const anyText = fc.oneof(fc.string({ unit: "binary" }), fc.string({ size: "medium" }), fc.lorem({ maxCount: 200 }));
-  const texts = fc.sample(anyText, { seed: 1, numRuns: 40 });
-  const encoded: string[] = [];
+  let texts: string[];
+  let encoded: string[];
 
-  before(() => encoded.push(...texts.map(encodeDense)));
+  before(async () => {
+    texts = await fc.sample(anyText, { seed: 1, numRuns: 40 });
+    encoded = texts.map(encodeDense);
+  });
 
   it("is one line of visible ASCII characters", () => {
     deepEqual(

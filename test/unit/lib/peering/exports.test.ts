@@ -33,7 +33,7 @@ describe("mergeExports", () => {
     equal(mergeExports(replaced, webToDr, []), replaced);
   });
 
-  it("yields the other owner's exports and the desired ones after any change, and is idempotent", () => {
+  it("yields the other owner's exports and the desired ones after any change, and is idempotent", async () => {
     const peer = fc.record({
       name: fc.constantFrom("a", "b", "c"),
       exportedServices: fc.array(fc.constantFrom("web", "db", "*")),
@@ -47,6 +47,6 @@ describe("mergeExports", () => {
       deepEqual(listPairs(merged), [...new Set([...desired, "web>partner"])].sort());
       deepEqual(mergeExports(merged, after, after), merged);
     });
-    fc.assert(property, { seed: 1 });
+    await fc.assert(property, { seed: 1 });
   });
 });

@@ -121,7 +121,7 @@ describe("snapshot archives", () => {
       fc.string({ unit: fc.constantFrom("a", "/", "é"), maxLength: 3 }),
       fc.constantFrom("", "1"),
     );
-    const property = fc.asyncProperty(keys, keys, async (saved, live) => {
+    const property = fc.property(keys, keys, async (saved, live) => {
       const found: string[] = [];
       for await (const { key } of diffKeys(write("saved", saved), write("live", live), "a")) {
         found.push(key.toString());

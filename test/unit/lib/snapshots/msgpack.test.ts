@@ -53,26 +53,26 @@ describe("MessagePack", () => {
     for (const header of ["81", "de 0001", "df 00000001"]) equal(toMap(decode(hex(`${header} a161 02`))).a, 2);
   });
 
-  it("reads one string field of a map", () => {
+  it("reads one string field of a map", async () => {
     const name = fc.constantFrom("Key", "Keys", "Val", "");
     const fields = fc.dictionary(name, fc.oneof(name, fc.string({ unit: "binary" }), fc.bigInt(0n, 2n ** 64n - 1n)));
     const property = fc.property(fields, name, (map, field) => {
       equal(readStringField(encodeMap(map), 0, field).toString(), typeof map[field] === "string" ? map[field] : "");
     });
-    fc.assert(property, { seed: 1 });
+    await fc.assert(property, { seed: 1 });
   });
 
   it("rejects the unused format", () => throws(() => findValueEnd(hex("c1"), 0), /invalid MessagePack/));
 
-  it("decodes any text and 64-bit number", () => {
+  it("decodes any text and 64-bit number", async () => {
     const property = fc.property(fc.string({ unit: "binary" }), fc.bigInt(0n, 2n ** 64n - 1n), (text, number) => {
       const decoded = toMap(decode(encodeMap({ text, number })));
       deepEqual([toText(decoded.text), decoded.number], [text, number]);
     });
-    fc.assert(property, { seed: 1 });
+    await fc.assert(property, { seed: 1 });
   });
 
-  it("never finds an end outside arbitrary bytes", () => {
+  it("never finds an end outside arbitrary bytes", async () => {
     const property = fc.property(fc.uint8Array(), (bytes) => {
       const buffer = Buffer.from(bytes.filter((byte) => byte !== 0xc1));
       try {
@@ -81,6 +81,6 @@ describe("MessagePack", () => {
         match((error as Error).message, /^a record (is larger|has more) than/);
       }
     });
-    fc.assert(property, { seed: 1, numRuns: 1000 });
+    await fc.assert(property, { seed: 1, numRuns: 1000 });
   });
 });

@@ -55,13 +55,13 @@ describe("findProxy", () => {
     throws(() => find({ HTTPS_PROXY: "http://ci:secret@" }), /^Error: HTTPS_PROXY must be a URL such as \S+3128$/);
   });
 
-  it("accepts any NO_PROXY", () => {
+  it("accepts any NO_PROXY", async () => {
     const pieces = fc.constantFrom("10.0.0.1", "fd00::", "/", "8", "999", ":", "[", "]", "%", "*", ".", ",", "a");
     const hosts = fc.constantFrom("10.0.0.1", "[fd00::1]", "a");
 
     const property = fc.property(fc.array(pieces), hosts, (parts, host) => {
       doesNotThrow(() => findProxy(`https://${host}`, { HTTPS_PROXY, NO_PROXY: parts.join("") }));
     });
-    fc.assert(property, { seed: 1, numRuns: 1000 });
+    await fc.assert(property, { seed: 1, numRuns: 1000 });
   });
 });

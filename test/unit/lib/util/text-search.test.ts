@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { createSearch } from "../../../../lib/util/text-search";
 
 describe("createSearch", () => {
-  it("finds what `includes` finds, in the same order", () => {
+  it("finds what `includes` finds, in the same order", async () => {
     const texts = fc.array(fc.stringMatching(/^[ab]{0,40}$/), { minLength: 1 });
     const ranges = fc.array(fc.tuple(fc.nat(40), fc.nat(40)));
 
@@ -16,6 +16,6 @@ describe("createSearch", () => {
         deepEqual(search(text), expected);
       }
     });
-    fc.assert(property, { seed: 1, numRuns: 300 });
+    await fc.assert(property, { seed: 1, numRuns: 300 });
   });
 });

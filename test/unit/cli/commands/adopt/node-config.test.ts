@@ -29,9 +29,9 @@ describe("nodeConfigSchema", () => {
     }
   });
 
-  it("never throws, whatever a setting holds", () => {
+  it("never throws, whatever a setting holds", async () => {
     const key = fc.constantFrom("TLS", "Watches", "Services", "HTTPAddrs", "AutoConfig", "SerfAllowedCIDRsLAN");
-    fc.assert(
+    await fc.assert(
       fc.property(key, fc.jsonValue(), (name, value) =>
         [undefined, "consul"].includes(parse({ [name]: value })?.domain),
       ),

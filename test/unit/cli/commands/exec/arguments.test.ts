@@ -3,14 +3,14 @@ import fc from "fast-check";
 import { findFileReferences, parseCommandLine, readsStandardInput } from "../../../../../cli/commands/exec/arguments";
 
 describe("the command line of exec", () => {
-  it("keeps every argument after consul, with or without a stack", () => {
+  it("keeps every argument after consul, with or without a stack", async () => {
     const args = fc.array(fc.oneof(fc.string(), fc.constantFrom("--", "consul", "--json", "-")));
     const property = fc.property(args, (args) => {
       deepEqual(parseCommandLine(["consul", ...args], { server: "a" }), { stack: undefined, args });
       deepEqual(parseCommandLine(["prod", "--", "consul", ...args], { server: "a" }), { stack: "prod", args });
       deepEqual(parseCommandLine(["prod", "consul", ...args], { server: "a" }), { stack: "prod", args });
     });
-    fc.assert(property, { seed: 1, numRuns: 500 });
+    await fc.assert(property, { seed: 1, numRuns: 500 });
   });
 
   it("rejects other programs, and leave without a server", () => {

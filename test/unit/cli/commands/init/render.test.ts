@@ -8,7 +8,7 @@ describe("renderStackFile", () => {
   const yamlLookalikes = ["no", "y", "null", "~", "1e3", "0x1f", "1_000", "2026-01-01", "a: b", "a #b", "*a", "<<", ""];
   const text = fc.oneof(fc.constantFrom(...yamlLookalikes), fc.string({ unit: "binary" }), fc.string());
 
-  it("keeps any name as text for Pulumi's YAML parser", () => {
+  it("keeps any name as text for Pulumi's YAML parser", async () => {
     const property = fc.property(text, text, text, (clusterName, context, serversStack) => {
       const network = { clusterName, vswitches: [] };
       const plan = { region: "eu-central-1", environment: "dev", network, servers: [], context } as unknown as Plan;
@@ -24,6 +24,6 @@ describe("renderStackFile", () => {
         "consul:springDiscovery": "heartbeat",
       });
     });
-    fc.assert(property, { seed: 36, numRuns: 300 });
+    await fc.assert(property, { seed: 36, numRuns: 300 });
   });
 });

@@ -20,7 +20,7 @@ describe("the options of logs", () => {
     for (const text of ["", "--all", "a b", "$(id)"]) throws(() => parseUnit(text), InvalidArgumentError, text);
   });
 
-  it("give a valid time or a usage error for any text", () => {
+  it("give a valid time or a usage error for any text", async () => {
     const times = fc.stringMatching(/^\d{4}-[01]\d-[0-3]\dT[0-2]\d:\d\d(Z|[+-]\d\d:\d\d)$/);
     const property = fc.property(fc.oneof(fc.string(), times), (text) => {
       try {
@@ -29,6 +29,6 @@ describe("the options of logs", () => {
         ok(error instanceof InvalidArgumentError, String(error));
       }
     });
-    fc.assert(property, { seed: 1, numRuns: 1000 });
+    await fc.assert(property, { seed: 1, numRuns: 1000 });
   });
 });

@@ -20,10 +20,10 @@ describe("recover: a server's report", () => {
     ok(comparePositions({ term: 3, index: 9 }, { term: 3, index: 10 }) < 0);
   });
 
-  it("reads any position among unknown lines", () => {
+  it("reads any position among unknown lines", async () => {
     const property = fc.property(fc.nat(), fc.nat(), fc.string(), (term, index, noise) => {
       deepEqual(parseReport(`#${noise}\nentry ${term} ${index}\n`, "").lastEntry, { term, index });
     });
-    fc.assert(property, { seed: 1, numRuns: 100 });
+    await fc.assert(property, { seed: 1, numRuns: 100 });
   });
 });

@@ -21,7 +21,7 @@ describe("parseBucketLocation", () => {
     for (const text of ["s3://replica/", "oss://", "oss://Replica/"]) throws(() => parseBucketLocation(text), /oss:/);
   });
 
-  it("returns the parts that a URL was built from", () => {
+  it("returns the parts that a URL was built from", async () => {
     const parts = fc.record({
       name: fc.stringMatching(/^[a-z0-9][a-z0-9-]{1,20}[a-z0-9]$/),
       prefix: fc.stringMatching(/^([\w.-]+\/){1,3}$/),
@@ -31,7 +31,7 @@ describe("parseBucketLocation", () => {
       const url = `oss://${name}/${prefix}${id === undefined ? "" : `${id}.snap`}`;
       deepEqual(parseBucketLocation(url), { name, prefix, id });
     });
-    fc.assert(property, { seed: 38 });
+    await fc.assert(property, { seed: 38 });
   });
 });
 

@@ -10,7 +10,7 @@ const busyBoxHeader = "Server:\t\t172.21.0.10\nAddress:\t172.21.0.10:53\n\n";
 const bindHeader = "Server:\t\t172.21.0.10\nAddress:\t172.21.0.10#53\n\n";
 
 describe("parseLookup", () => {
-  it("returns every address of the answer, and never that of the server", () => {
+  it("returns every address of the answer, and never that of the server", async () => {
     const property = fc.property(
       fc.array(fc.ipV4()),
       fc.constantFrom(busyBoxHeader, bindHeader),
@@ -19,7 +19,7 @@ describe("parseLookup", () => {
         deepEqual(parseLookup(header + answers.join("")).addresses, addresses);
       },
     );
-    fc.assert(property, { seed: 1 });
+    await fc.assert(property, { seed: 1 });
   });
 
   for (const [output, error] of [

@@ -24,11 +24,11 @@ describe("parsing the journal", () => {
     });
   });
 
-  it("keeps any message", () => {
+  it("keeps any message", async () => {
     const property = fc.property(fc.oneof(fc.string(), fc.constant("-- cursor: x")), (message) => {
       const { lines, cursor } = parseJournal(`2027-06-01T02:30:00+0000 host consul[8]: ${message}\n`);
       deepEqual([lines.map((line) => line.message), cursor], [[message], undefined]);
     });
-    fc.assert(property, { seed: 1 });
+    await fc.assert(property, { seed: 1 });
   });
 });

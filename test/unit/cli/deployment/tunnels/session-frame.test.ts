@@ -27,11 +27,11 @@ describe("Session Manager frames", () => {
     }
   });
 
-  it("keep any payload", () => {
+  it("keep any payload", async () => {
     const keepsPayload = fc.property(fc.nat(5), fc.uint8Array(), fc.nat(), (type, bytes, sequence) => {
       const frame = { type, payload: Buffer.from(bytes) };
       assert.deepEqual(decodeFrame(encodeFrame(frame, sequence, 1)), frame);
     });
-    fc.assert(keepsPayload, { seed: 1 });
+    await fc.assert(keepsPayload, { seed: 1 });
   });
 });

@@ -29,7 +29,7 @@ describe("the CA of a legacy cluster", function () {
     bundle = readCertificate(root) + readCertificate(intermediate);
   });
 
-  it("is read regardless of line endings, a byte order mark, indentation, comments and duplicates", () => {
+  it("is read regardless of line endings, a byte order mark, indentation, comments and duplicates", async () => {
     equal(normalizeBundle(toWindowsText(bundle)), bundle);
 
     const padding = fc.constantFrom("\n", "\r\n", "\r", " \n  ", "\n\n\t");
@@ -37,7 +37,7 @@ describe("the CA of a legacy cluster", function () {
     const property = fc.property(padding, comment, (newline, text) => {
       equal(normalizeBundle(`${text}\n${bundle}${text}\n${bundle}`.replaceAll("\n", newline)), bundle);
     });
-    fc.assert(property, { seed: 1, numRuns: 30 });
+    await fc.assert(property, { seed: 1, numRuns: 30 });
   });
 
   it("is rejected as a whole if one certificate is truncated or damaged", () => {

@@ -65,7 +65,7 @@ describe("json_rows", () => {
         symlinkSync(executable, join(directory, parser, parser));
       });
 
-      it("prints the selected fields of a list, whatever the values and the formatting", () => {
+      it("prints the selected fields of a list, whatever the values and the formatting", async () => {
         const element = fc.record({
           Name: text,
           Index: fc.maxSafeNat(),
@@ -80,15 +80,15 @@ describe("json_rows", () => {
           const columns = ["@key", "Name", "Index", "Voter", "Meta.Name", "Missing", "Tags"];
           equal(getRows(format({ Servers }), "Servers.*", ...columns), formatRows(expected));
         });
-        fc.assert(property, { seed: 1, numRuns: 40 });
+        await fc.assert(property, { seed: 1, numRuns: 40 });
       });
 
-      it("prints the keys and values of an object in document order", () => {
+      it("prints the keys and values of an object in document order", async () => {
         const property = fc.property(fc.dictionary(text, text, { maxKeys: 5 }), formatter, (object, format) => {
           const expected = Object.entries(object).map(([key, value]) => [escape(key), escape(value), encode(value)]);
           equal(getRows(format(object), "*", "@key", ".", "@json"), formatRows(expected));
         });
-        fc.assert(property, { seed: 2, numRuns: 40 });
+        await fc.assert(property, { seed: 2, numRuns: 40 });
       });
 
       it("selects the whole document, and flattens nested lists", () => {

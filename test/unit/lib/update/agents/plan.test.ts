@@ -91,14 +91,14 @@ describe("planRollout", () => {
     deepEqual([listNodes(skipped), listNodes(restart)], [["n0"], ["n1"]]);
   });
 
-  it("finishes in any order of events, within the window and without emptying a service", () => {
+  it("finishes in any order of events, within the window and without emptying a service", async () => {
     const nodeCount = 12;
     const nodeIndex = fc.nat(nodeCount - 1);
     const scenario = fc.record({
       services: fc.array(fc.uniqueArray(nodeIndex, { minLength: 1, maxLength: 5 }), { maxLength: 12 }),
       lost: fc.uniqueArray(nodeIndex, { maxLength: 2 }),
       window: fc.integer({ min: 1, max: 6 }),
-      choices: fc.infiniteStream(fc.nat()),
+      choices: fc.iterator(fc.nat(), { minLength: Infinity }),
     });
 
     const property = fc.property(scenario, ({ services, lost, window, choices }) => {
@@ -135,7 +135,7 @@ describe("planRollout", () => {
       }
       return false;
     });
-    fc.assert(property, { seed: 1, numRuns: 200 });
+    await fc.assert(property, { seed: 1, numRuns: 200 });
   });
 });
 
