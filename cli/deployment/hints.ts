@@ -5,13 +5,16 @@ import { shortenReference } from "../../lib/util/stack-reference";
 import { ClusterDirectory } from "../local-cluster/cluster-directory";
 import type { Stack } from "./stack";
 
+/** What a suggested command needs to know about its stack. */
+export type StackIdentity = Pick<Stack, "name" | "reference" | "component" | "directory">;
+
 /** The stack as a suggested command must name it. */
 export function formatReference({ name, reference = name }: Pick<Stack, "name" | "reference">): string {
   return shortenReference(reference);
 }
 
 /** The options that make a suggested command act on this deployment, whichever stack is selected. */
-export function formatStackOptions(stack: Stack): string {
+export function formatStackOptions(stack: StackIdentity): string {
   const option = `--stack ${formatReference(stack)}`;
   return stack.component === undefined ? option : `${option} --component ${stack.component}`;
 }
@@ -20,7 +23,10 @@ export function formatStackOptions(stack: Stack): string {
  * How to apply a stack's settings, as a clause. A local cluster is not deployed with the Pulumi CLI.
  * @param flags of `pulumi up`
  */
-export function formatDeployHint({ name, reference = name, directory }: Stack, ...flags: readonly string[]): string {
+export function formatDeployHint(
+  { name, reference = name, directory }: StackIdentity,
+  ...flags: readonly string[]
+): string {
   if (directory !== undefined) return `restart \`${formatCommand("start")}\``;
 
   return `run \`${["pulumi up", ...flags, "-s", reference].join(" ")}\``;

@@ -227,7 +227,7 @@ exit ${contents ? 1 : 0}
     const { status, output } = runMaintain({ expiry: { gossipKey: "2026-11-01T00:00:00Z" } });
     equal(status, 1);
     match(output, /the gossip key was due for rotation on 2026-11-01/);
-    match(output, /2026-11-01[^]*the next step is to set gossip: \{ generation: 1, alsoAccepted: \[2\] \}/);
+    match(output, /2026-11-01[^]*run `npm run rotate -- gossip --stack /);
   });
 
   it("does nothing if the deployed commit is unknown or not on this branch", () => {

@@ -1,6 +1,7 @@
-import { formatDocsPath } from "../../../lib/util/hints";
+import { formatCommand, formatDocsPath } from "../../../lib/util/hints";
 import type { Settings } from "../../../settings";
 import type { Expiry } from "../../../stacks/outputs";
+import { formatDeployHint, formatStackOptions, StackIdentity } from "../../deployment/hints";
 import { fail, Finding } from "../../report/finding";
 
 /** A maintenance task that is due. */
@@ -24,13 +25,13 @@ const dayMs = 86_400_000;
  * @param patchBlocker why the schedule must not install a merged patch release
  */
 export function listDueItems(
-  settings: DueSettings,
+  stack: StackIdentity & { readonly settings: DueSettings },
   outputs: MaintenanceOutputs,
   now: Date,
   patchBlocker?: string,
 ): DueItem[] {
-  const { certificates, gossip, servers, serversStack } = settings;
-  const items = listDueUpgrades(settings.version, outputs.consulVersion, patchBlocker);
+  const { version, certificates, gossip, servers, serversStack } = stack.settings;
+  const items = listDueUpgrades(version, outputs.consulVersion, patchBlocker);
 
   // Certificates and keys are rotated by whoever manages the servers.
   if (serversStack !== undefined || servers?.platform === "existing") return items;
@@ -38,26 +39,30 @@ export function listDueItems(
   const { serverCertificate, gossipKey, ca } = outputs.expiry;
   const isWithinDays = (date: string, days: number) => now.getTime() >= Date.parse(date) - days * dayMs;
 
+  const renewal = `${formatDeployHint(stack)} to renew it`;
   if (isWithinDays(serverCertificate, certificates.renewDays)) {
-    items.push({ ...fail(`a server certificate expires on ${serverCertificate}`, "`pulumi up` renews it"), by: "up" });
+    const message = `a server certificate ${isWithinDays(serverCertificate, 0) ? "expired" : "expires"} on ${serverCertificate}`;
+    // No pipeline updates a local cluster.
+    if (stack.directory === undefined) items.push({ ...fail(message, "`pulumi up` renews it"), by: "up" });
+    else items.push({ ...fail(message, renewal), by: "person" });
   }
 
-  const caStep = describeNextStep(getNextCaSettings(settings));
+  const rotateCa = suggestRotation("ca", stack);
   if (isWithinDays(ca, 0)) {
-    const fix = `run \`pulumi up\` to renew it (${formatDocsPath("runbooks/certificate-expired.md")})`;
+    const fix = `${renewal} (${formatDocsPath("runbooks/certificate-expired.md")})`;
     items.push({ ...fail(`the certificate authority expired on ${ca}`, fix), by: "person" });
   } else if (isWithinDays(ca, certificates.serverDays)) {
     // A newly issued server certificate would outlive it.
-    items.push({ ...fail(`the certificate authority expires on ${ca}`, caStep), by: "person" });
+    items.push({ ...fail(`the certificate authority expires on ${ca}`, rotateCa), by: "person" });
   } else if (certificates.caAlsoTrusted.length > 0) {
-    items.push({ ...fail("a CA rotation is in progress", caStep), by: "person" });
+    items.push({ ...fail("a CA rotation is in progress", rotateCa), by: "person" });
   }
 
-  const gossipStep = describeNextStep(getNextGossipSettings(settings));
+  const rotateGossip = suggestRotation("gossip", stack);
   if (gossip.alsoAccepted.length > 0) {
-    items.push({ ...fail("a gossip key rotation is in progress", gossipStep), by: "person" });
+    items.push({ ...fail("a gossip key rotation is in progress", rotateGossip), by: "person" });
   } else if (isWithinDays(gossipKey, 0)) {
-    items.push({ ...fail(`the gossip key was due for rotation on ${gossipKey}`, gossipStep), by: "person" });
+    items.push({ ...fail(`the gossip key was due for rotation on ${gossipKey}`, rotateGossip), by: "person" });
   }
 
   return items;
@@ -82,23 +87,8 @@ export function isPatchUpgrade(desiredVersion: string, deployedVersion: string):
   return major === deployedMajor && minor === deployedMinor && patch > deployedPatch;
 }
 
-/** A rotation has three steps: trust the new generation, switch to it, and remove the old one (docs/operations/rotate.md). */
-function getNextCaSettings({ certificates }: DueSettings): string {
-  const current = certificates.caGeneration;
-  const [other] = certificates.caAlsoTrusted;
-  if (other === undefined) return `certificates: { caGeneration: ${current}, caAlsoTrusted: [${current + 1}] }`;
-  if (other > current) return `certificates: { caGeneration: ${other}, caAlsoTrusted: [${current}] }`;
-  return `certificates: { caGeneration: ${current} }`;
-}
-
-function getNextGossipSettings({ gossip }: DueSettings): string {
-  const current = gossip.generation;
-  const [other] = gossip.alsoAccepted;
-  if (other === undefined) return `gossip: { generation: ${current}, alsoAccepted: [${current + 1}] }`;
-  if (other > current) return `gossip: { generation: ${other}, alsoAccepted: [${current}] }`;
-  return `gossip: { generation: ${current} }`;
-}
-
-function describeNextStep(settings: string): string {
-  return `the next step is to set ${settings} (${formatDocsPath("operations/rotate.md#rotate-manually")})`;
+/** The command also finishes a rotation that was started by editing the stack file. */
+function suggestRotation(credential: "ca" | "gossip", stack: StackIdentity): string {
+  const command = formatCommand("rotate", `${credential} ${formatStackOptions(stack)}`);
+  return `run \`${command}\` (${formatDocsPath("operations/rotate.md")})`;
 }

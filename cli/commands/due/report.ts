@@ -1,10 +1,12 @@
 import { listVersionWarnings } from "../../../lib/consul/versions/advisories";
 import { formatDocsPath } from "../../../lib/util/hints";
 import { Settings } from "../../../settings";
+import type { StackIdentity } from "../../deployment/hints";
 import type { Stack } from "../../deployment/stack";
+import { formatOutput } from "../../framework/output";
 import type { Report } from "../../report/define-report";
 import { fail } from "../../report/finding";
-import { DueItem, isPatchUpgrade, listDueItems, MaintenanceOutputs } from "./due-items";
+import { DueItem, isPatchUpgrade, listDueItems } from "./due-items";
 import { findLastDeployment, hasOnlyFailedRenewals, readUpdates, Update, versionKeys } from "../../pipeline/history";
 import { listImageWarnings } from "./image-age";
 import { findNextOpening, isWindowOpen } from "./maintenance-window";
@@ -41,16 +43,19 @@ export interface DueReport extends Report<DueResult> {
   readonly deployedConfig: readonly string[];
 }
 
-type DueStack = Pick<Stack, "name" | "reference" | "project" | "settings" | "outputs" | "component">;
+type DueStack = StackIdentity & Pick<Stack, "project" | "settings" | "outputs">;
 
 /** @throws if the Pulumi CLI cannot read the stack */
 export async function reportDue(
-  { name, reference: stack = name, project, settings, outputs, component }: DueStack,
+  deployment: DueStack,
   now: Date,
   { directory, patches }: Pick<PatchContext, "directory" | "patches">,
 ): Promise<DueReport> {
-  const { consulVersion, expiry } = outputs as unknown as MaintenanceOutputs;
-  const updates = await readUpdates(stack);
+  const { name, reference: stack = name, project, settings, outputs, component } = deployment;
+  // A local cluster has no Pulumi history, and its settings have the version that it runs.
+  const isLocal = deployment.directory !== undefined;
+  const { consulVersion = settings.version, expiry } = outputs;
+  const updates = isLocal ? [] : await readUpdates(stack);
   const [lastUpdate] = updates;
   const lastDeployment = findLastDeployment(updates);
 
@@ -60,13 +65,14 @@ export async function reportDue(
   const blockers = lastUpdate === undefined || isRetry ? [] : listBlockers(stack, lastUpdate, component !== undefined);
   const isBlocked = blockers.length > 0;
 
-  const items = listDueItems(settings, { consulVersion, expiry }, now, patchBlocker);
+  const items = listDueItems(deployment, { consulVersion, expiry }, now, patchBlocker);
   // It may have failed after it had stored the new expiry date.
   if (isRetry && lastUpdate) items.unshift(describeRetry(lastUpdate));
   const due = [...blockers, ...items.map((item): DueItem => (isBlocked ? { ...item, by: "person" } : item))];
-  const window = settings.maintenance && {
-    open: isWindowOpen(settings.maintenance, now),
-    next: findNextOpening(settings.maintenance, now).toISOString(),
+  const maintenance = isLocal ? undefined : settings.maintenance;
+  const window = maintenance && {
+    open: isWindowOpen(maintenance, now),
+    next: findNextOpening(maintenance, now).toISOString(),
   };
 
   const deployedConfig = component === undefined ? listDeployedVersionConfig(consulVersion, lastDeployment) : [];
@@ -81,7 +87,7 @@ export async function reportDue(
     commit: lastDeployment?.commit,
   };
 
-  const formatText = () => formatResult(result);
+  const formatText = () => formatOutput([...formatItems(result), ...(isLocal ? [] : formatSchedule(result))]);
   return { findings: due, json: result, formatText, project, lastUpdate, isBlocked, isRetry, deployedConfig };
 }
 
@@ -122,14 +128,18 @@ function listMergedVersionConfig({ version, downloadSha256, imageDigest }: Setti
   return [`consul:version=${version}`, `consul:downloadSha256=${downloadSha256}`, `consul:imageDigest=${imageDigest}`];
 }
 
-function formatResult({ stack, due, warnings, window, commit }: DueResult): string {
+function formatItems({ stack, due, warnings }: DueResult): string[] {
   const lines = [due.length === 0 ? `${stack}: nothing is due` : `${stack}: ${due.length} due`];
 
   for (const { what, by, remedy } of due) {
     lines.push(`- ${what}: ${remedy}${by === "up" ? ", in the maintenance window" : ""}`);
   }
 
-  lines.push(...warnings.map((warning) => `warning: ${warning}`));
+  return [...lines, ...warnings.map((warning) => `warning: ${warning}`)];
+}
+
+function formatSchedule({ window, commit }: DueResult): string[] {
+  const lines: string[] = [];
 
   if (window === undefined) {
     lines.push("No maintenance window is set (consul:maintenance), so the pipeline never runs `pulumi up`");
@@ -139,5 +149,5 @@ function formatResult({ stack, due, warnings, window, commit }: DueResult): stri
 
   if (commit === undefined) lines.push("Pulumi's history has no deployed commit. Deploy once from the pipeline");
 
-  return `${lines.join("\n")}\n`;
+  return lines;
 }

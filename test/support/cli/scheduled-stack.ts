@@ -157,7 +157,14 @@ export class ScheduledStack {
     const expiry = { ca: never, gossipKey: never, serverCertificate: certificateDue ? "2026-12-20T00:00:00Z" : never };
     const outputs = { consulVersion: this.consulVersion, expiry } as unknown as StackOutputs;
     const settings = readSettings({ ...stackConfig(stack), ...this.merged.config });
-    const deployment = { name: stack, project: "consul", settings, outputs, ...(component && { component }) };
+    const deployment = {
+      name: stack,
+      project: "consul",
+      settings,
+      outputs,
+      directory: undefined,
+      ...(component && { component }),
+    };
 
     const { status, output } = await this.capture(async () => {
       const report = await reportDue(deployment, insideWindow, { directory: this.repository, patches });

@@ -170,7 +170,7 @@ describe("settings for existing servers", () => {
     const settings = parseSettings(createSettings());
     const deployed = { expiry: {} as never, consulVersion: settings.version };
 
-    deepEqual(listDueItems(settings, deployed, new Date("2100-01-01")), []);
+    deepEqual(listDueItems({ name: "prod", directory: undefined, settings }, deployed, new Date("2100-01-01")), []);
   });
 });
 

@@ -1,4 +1,4 @@
-import { deepEqual, equal, match, ok, throws } from "assert/strict";
+import { deepEqual, doesNotMatch, equal, match, ok, throws } from "assert/strict";
 import { spawnSync } from "child_process";
 import { chmodSync, cpSync, readFileSync, rmSync, writeFileSync } from "fs";
 import { delimiter, join } from "path";
@@ -8,6 +8,8 @@ import { findLastDeployment, parseUpdates } from "../../../../cli/pipeline/histo
 import { listImageWarnings } from "../../../../cli/commands/due/image-age";
 import { findNextOpening, isWindowOpen } from "../../../../cli/commands/due/maintenance-window";
 import { findStacksWithOpenWindow } from "../../../../cli/commands/due/open-windows";
+import { reportDue } from "../../../../cli/commands/due/report";
+import type { StackOutputs } from "../../../../cli/deployment/stack";
 import { LocalProviders } from "../../../../cli/local-cluster/providers";
 import { loopbackConfig } from "../../../../cli/local-cluster/supervisor";
 import { environments } from "../../../../cli/offline/fixtures";
@@ -91,6 +93,7 @@ function readRawSettings(stack: string): Record<string, unknown> {
 }
 
 describe("listDueItems", () => {
+  const prod = { name: "prod", directory: undefined };
   const now = at("2026-12-01T00:00:00Z");
   const inDays = (days: number) => new Date(now.getTime() + days * day).toISOString();
   const settings = (change: object = {}): Settings => parseSettings({ ...readRawSettings("prod"), ...change });
@@ -99,7 +102,7 @@ describe("listDueItems", () => {
     expiry: { ca: inDays(3000), serverCertificate: inDays(900), gossipKey: inDays(200), ...expiry },
   });
   const listDue = (change: object = {}, expiry: Partial<Expiry> = {}, version?: string) =>
-    listDueItems(settings(change), deployed(expiry, version), now).map(
+    listDueItems({ ...prod, settings: settings(change) }, deployed(expiry, version), now).map(
       ({ message, by, fix }) => `${by}: ${message}: ${fix}`,
     );
 
@@ -120,42 +123,52 @@ describe("listDueItems", () => {
     match(listDue({ version: "2.0.10" }, {}, "2.0.9").join(), /^up: /);
   });
 
-  it("lists a gossip key rotation for an operator, with the next of its three steps", () => {
-    const steps = [
-      [{}, "gossip: { generation: 1, alsoAccepted: [2] }"],
-      [{ gossip: { generation: 1, alsoAccepted: [2] } }, "gossip: { generation: 2, alsoAccepted: [1] }"],
-      [{ gossip: { generation: 2, alsoAccepted: [1] } }, "gossip: { generation: 2 }"],
-    ] as const;
-    for (const [change, next] of steps) {
-      const [line = "", ...rest] = listDue(change, { gossipKey: inDays(-1) });
+  it("lists a gossip key rotation for an operator, with the command that starts or resumes it", () => {
+    for (const gossip of [{}, { generation: 1, alsoAccepted: [2] }, { generation: 2, alsoAccepted: [1] }]) {
+      const [line = "", ...rest] = listDue({ gossip }, { gossipKey: inDays(-1) });
       deepEqual(rest, []);
-      ok(line.startsWith("person: ") && line.includes(`the next step is to set ${next} `), line);
+      match(line, /^person: .*: run `npm run rotate -- gossip --stack prod`/);
     }
     deepEqual(listDue({}, { gossipKey: inDays(1) }), []);
   });
 
   it("lists the CA for an operator before a server certificate would outlive it", () => {
-    match(
-      listDue({}, { ca: inDays(1094) }).join(),
-      /^person: .*certificates: \{ caGeneration: 1, caAlsoTrusted: \[2\] \}/,
-    );
+    match(listDue({}, { ca: inDays(1094) }).join(), /^person: .*`npm run rotate -- ca --stack prod`/);
     deepEqual(listDue({}, { ca: inDays(1096) }), []);
     const inProgress = listDue({ certificates: { caGeneration: 1, caAlsoTrusted: [2] } }).join();
-    match(inProgress, /^person: a CA rotation is in progress: .*caGeneration: 2, caAlsoTrusted: \[1\]/);
+    match(inProgress, /^person: a CA rotation is in progress: run `npm run rotate -- ca --stack prod`/);
   });
 
   it("has an operator renew an expired CA before any step of a rotation", () => {
     for (const certificates of [{}, { caAlsoTrusted: [2] }]) {
       match(
         listDue({ certificates }, { ca: "2026-12-01T07:59:59.123456789+08:00" }).join(),
-        /^person: the certificate authority expired on \S+ run `pulumi up` to renew it/,
+        /^person: the certificate authority expired on \S+ run `pulumi up -s prod` to renew it/,
       );
     }
   });
 
+  it("reports on a local cluster without Pulumi, a window or a pipeline", async () => {
+    const { expiry } = deployed({ serverCertificate: inDays(-1) });
+    const outputs = { expiry } as StackOutputs;
+    const local = { name: "local", project: "consul", directory: "cluster-local", settings: settings(), outputs };
+
+    const text = (await reportDue(local, now, { directory: programDir, patches: undefined })).formatText(false);
+
+    match(text, /^local: 1 due\n- a server certificate expired on \S+ restart `npm start` to renew it\n/);
+    doesNotMatch(text, /pulumi|pipeline|window/i);
+  });
+
   it("ignores certificates and keys in a stack that has only agents", () => {
     const agents = parseSettings(readRawSettings("prod-agents"));
-    deepEqual(listDueItems(agents, deployed({ serverCertificate: inDays(-1), gossipKey: inDays(-1) }), now), []);
+    deepEqual(
+      listDueItems(
+        { ...prod, settings: agents },
+        deployed({ serverCertificate: inDays(-1), gossipKey: inDays(-1) }),
+        now,
+      ),
+      [],
+    );
   });
 
   it("keeps certificates valid through fifteen unattended months", async function () {
@@ -187,7 +200,7 @@ describe("listDueItems", () => {
       minRemainingMs = Math.min(minRemainingMs, Date.parse(state.expiry.serverCertificate) - clock.getTime());
       ok(minRemainingMs > 0, `a certificate expired on ${state.expiry.serverCertificate}`);
       if (!local.maintenance || !isWindowOpen(local.maintenance, clock)) continue;
-      if (!listDueItems(local, state, clock).some(({ by }) => by === "up")) continue;
+      if (!listDueItems({ ...prod, settings: local }, state, clock).some(({ by }) => by === "up")) continue;
       updateTimes.push(clock.toISOString());
       state = await up();
     }
