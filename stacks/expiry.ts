@@ -15,14 +15,26 @@ function countDaysLeft(expiry: Expiry): Record<keyof Expiry, number> {
   return Object.fromEntries(entries) as Record<keyof Expiry, number>;
 }
 
-const warnings: Readonly<Record<keyof Expiry, { readonly event: string; readonly fix: string }>> = {
+interface Warning {
+  readonly event: string;
+  readonly pastEvent: string;
+  readonly fix: string;
+}
+
+const warnings: Readonly<Record<keyof Expiry, Warning>> = {
   ca: {
     event: "the CA certificate expires",
+    pastEvent: "the CA certificate expired",
     fix: `Rotate the CA (${formatDocsPath("runbooks/certificate-expired.md")})`,
   },
-  serverCertificate: { event: "a server certificate expires", fix: "Run `pulumi up` to renew it" },
+  serverCertificate: {
+    event: "a server certificate expires",
+    pastEvent: "a server certificate expired",
+    fix: "Run `pulumi up` to renew it",
+  },
   gossipKey: {
     event: "the gossip key is due for rotation",
+    pastEvent: "the gossip key was due for rotation",
     fix: `Rotate it (${formatDocsPath("operations/rotate.md")})`,
   },
 };
@@ -32,7 +44,9 @@ export function listExpiryWarnings(dates: Expiry, warnDays: number): string[] {
   const daysLeft = Object.entries(countDaysLeft(dates)) as [keyof Expiry, number][];
 
   return daysLeft.flatMap(([name, days]) => {
-    const { event, fix } = warnings[name];
+    const { event, pastEvent, fix } = warnings[name];
+    if (days < 0) return `${pastEvent} on ${dates[name]}. ${fix}`;
+
     return days < warnDays ? `${days} days left until ${event} (${dates[name]}). ${fix}` : [];
   });
 }

@@ -82,7 +82,7 @@ function formatServerRow(server: ServerStatus): string[] {
     state,
     role,
     version ?? "?",
-    certificate ? `${certificate.daysLeft} days` : "?",
+    formatCertificate(certificate),
     diskFree === undefined ? "?" : `${Math.round(diskFree * 100)}%`,
     formatSafeToStop(server),
   ];
@@ -152,8 +152,13 @@ function formatReplica({ url, region, last, ageHours, problem }: ReplicaStatus):
   return `${newest}, in ${url} (${region})`;
 }
 
+function formatCertificate(certificate: Expiration | undefined): string {
+  if (certificate === undefined) return "?";
+  return certificate.daysLeft < 0 ? "expired" : `${certificate.daysLeft} days`;
+}
+
 function formatExpiration({ daysLeft, expires }: Expiration): string {
-  return `${daysLeft} days left (${expires.slice(0, 10)})`;
+  return `${daysLeft < 0 ? "overdue" : `${daysLeft} days left`} (${expires.slice(0, 10)})`;
 }
 
 function toBullet(text: string): string {

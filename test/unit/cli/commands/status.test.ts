@@ -449,6 +449,15 @@ describe("evaluating the status of a deployment", () => {
     ]);
   });
 
+  it("shows no negative number of days", () => {
+    const outputs = { ...stack.outputs, expiry: { ...stack.outputs.expiry, gossipKey: inDays(-6).toISOString() } };
+    const results = buildResults({ facts: () => ({ certificateExpires: inDays(-6) }) });
+    const text = formatStatus(evaluateHealth({ ...stack, outputs }, results, now).status);
+
+    match(text, /^Gossip key +overdue \(2026-11-23\)$/m);
+    doesNotMatch(text, /-\d+ days/);
+  });
+
   it("recommends an update for an expired CA, because a rotation would not start", async () => {
     const outputs = { ...stack.outputs, caCertificate: await createCa(1, 3650.5) };
     deepEqual(evaluateHealth({ ...stack, outputs }, buildResults(), now).status.problems, [
