@@ -1,7 +1,7 @@
 // The rules of the quorum gate. Decides, from what the servers report about themselves and each other, whether the
 // cluster is healthy and whether a server is safe to stop.
 
-import { formatCommand, formatDocsPath } from "../util/hints";
+import { formatDocsPath } from "../util/hints";
 import { inServerShell } from "./hints";
 import { leftMarker } from "./config/instance-layout";
 import { memberStatus } from "./members";
@@ -315,12 +315,10 @@ function describeDownHost(server: Server): Blocker {
   const host: HostState = server.host ?? { id: "", status: "" };
   if (host.status === "missing") return { server: server.name, message: `has no host: ${host.missingReason ?? ""}` };
 
-  if (host.status === "Ended") {
-    return { server: server.name, message: "has exited", hint: `restart \`${formatCommand("start")}\`` };
-  }
-
-  const canStart = host.status === "Stopped" && host.restartCommand !== undefined;
+  const canStart = needsManualStart(server) && host.restartCommand !== undefined;
   const hint = canStart ? `start it: \`${host.restartCommand}\`` : undefined;
+  if (host.status === "Ended") return { server: server.name, message: "has exited", hint };
+
   const cause = host.error === undefined ? "" : ` (${host.error})`;
   return { server: server.name, message: `(${host.id}) is ${host.status}${cause}`, hint };
 }

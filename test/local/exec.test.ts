@@ -99,7 +99,11 @@ describe("exec and logs, on a local cluster under write load", function () {
 
     await runConsul(target, ["kv", "put", "exec/down", "written"]);
     const chosen = await runExec(target, ["--server", "server-1", "--", "consul", "members"]);
-    deepEqual([chosen.code, chosen.stderr], [2, "exec: server-1 is not running (Ended)\n"]);
+    equal(chosen.code, 2);
+    match(
+      chosen.stderr,
+      /^exec: server-1 is not running \(Ended\): start it with `.* restart server-1 --stack local`\n$/,
+    );
 
     const { code, stdout } = await runLogs(target, "server-1", "--since", "1h", "--lines", "5");
     deepEqual([code, stdout.split("\n").length], [0, 6]);

@@ -169,7 +169,10 @@ describe("npm run status, on a local cluster", function () {
   it("reports a server that has exited, and marks no server as safe to stop", async () => {
     await cluster.kill("server-2");
     const { problems, servers, code } = await fetchStatus();
-    deepEqual([problems, code], [["server-2 has exited: restart `npm start`"], 1]);
+    deepEqual(
+      [problems, code],
+      [["server-2 has exited: start it: `npm run server -- restart server-2 --stack local`"], 1],
+    );
     deepEqual(
       servers.map(({ state, mayGoDown }) => [state, mayGoDown.ok]),
       [
@@ -195,6 +198,7 @@ describe("npm run status, on a local cluster", function () {
     const { problems, code, leader } = await fetchStatus();
     deepEqual([code, leader], [1, undefined]);
     for (const name of ["server-2", "server-3"]) ok(problems.some((problem) => problem.startsWith(name)));
+    match(problems.join(), /restart server-2 server-3 --stack local`/);
   });
 
   it("exits with 2 if no cluster is running", async () => {

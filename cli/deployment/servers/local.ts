@@ -26,8 +26,16 @@ export function createLocalPlatform(
       return Promise.reject(new Error(`no local cluster is running in ${directory}: start it with ${start}`));
     }
 
+    // The command waits until all servers are healthy, so it must start every one that has exited.
+    const exited = names.filter((name) => !running.has(name));
+    const restartCommand = formatCommand("server", `restart ${exited.join(" ")} --stack ${stackName}`);
+
     return Promise.resolve(
-      names.map((name) => ({ id: `process of ${name}`, name, status: running.has(name) ? "Running" : "Ended" })),
+      names.map((name) => ({
+        id: `process of ${name}`,
+        name,
+        ...(running.has(name) ? { status: "Running" } : { status: "Ended", restartCommand }),
+      })),
     );
   };
 
