@@ -1,7 +1,7 @@
 import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { formatDocsPath } from "../../../lib/util/hints";
 import { defineCommand, formatExamples, Streams, throwAsUsageError } from "../../framework/command";
-import { componentOption, resolveStack, stackOption } from "../../framework/options";
+import { resolveStack, withDeploymentOptions } from "../../framework/options";
 import { showProgress } from "../../framework/output";
 import { projectDir } from "../../project/paths";
 import { printReport } from "../../report/define-report";
@@ -38,12 +38,10 @@ async function printOpenStacks(now: Date, write: Streams["write"]): Promise<numb
 
 export const dueCommand = defineCommand(
   () =>
-    new Command("due")
+    withDeploymentOptions(new Command("due"))
       .summary("list renewals, rotations and upgrades that are due")
       .description(description)
       .argument("[stack]", "same as --stack")
-      .addOption(stackOption())
-      .addOption(componentOption())
       .option("--at <time>", "evaluate at this time instead of now", parseTime)
       .option("--open", "only list the stacks whose maintenance window is open, as JSON; reads just the stack files")
       .addOption(new Option("--apply", "inside the window, renew what is due or check for drift").conflicts("open"))
