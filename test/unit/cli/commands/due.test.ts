@@ -16,7 +16,7 @@ import { environments } from "../../../../cli/offline/fixtures";
 import { runProgram } from "../../../../cli/offline/run-program";
 import { programDir } from "../../../../cli/project/paths";
 import { stackConfig } from "../../../../cli/project/stack-file";
-import { MaintenanceSettings, parseSettings, Settings } from "../../../../settings";
+import { MaintenanceSettings, parseSettings, readSettings, Settings } from "../../../../settings";
 import { maintenance } from "../../../../settings/maintenance";
 import type { Expiry } from "../../../../stacks/outputs";
 import { createTempDir } from "../../../support/runner/temp-dir";
@@ -151,7 +151,13 @@ describe("listDueItems", () => {
   it("reports on a local cluster without Pulumi, a window or a pipeline", async () => {
     const { expiry } = deployed({ serverCertificate: inDays(-1) });
     const outputs = { expiry } as StackOutputs;
-    const local = { name: "local", project: "consul", directory: "cluster-local", settings: settings(), outputs };
+    const local = {
+      name: "local",
+      project: "consul",
+      directory: "cluster-local",
+      settings: readSettings(stackConfig("local")),
+      outputs,
+    };
 
     const text = (await reportDue(local, now, { directory: programDir, patches: undefined })).formatText(false);
 
