@@ -49,6 +49,6 @@ export async function generateInitStackFile(): Promise<string> {
 }
 
 /** Runs the program with the committed file. */
-export function runInitStack(): Promise<FixtureRun> {
-  return runFixture(initStack, undefined, undefined, stackConfig(initStack, join(programDir, directory)));
+export function runInitStack(editConfig?: (config: Record<string, string>) => void): Promise<FixtureRun> {
+  return runFixture(initStack, editConfig, undefined, stackConfig(initStack, join(programDir, directory)));
 }

@@ -5,6 +5,8 @@ import { toPolicyResource } from "../../cli/commands/preview/preview";
 import { FixtureRun } from "../../cli/offline/fixtures";
 import { generateInitStackFile, initStack, initStackFile, runInitStack } from "../../hack/generate/init-stack";
 import { findViolations, readStackSettings } from "../../policy/rules";
+import { editConfigBlock } from "../support/program/edit";
+import { listResources } from "../support/program/resources";
 import { readProjectFile } from "../support/project/project-files";
 
 describe("the stack that init writes, with an application and alerts", () => {
@@ -38,6 +40,13 @@ describe("the stack that init writes, with an application and alerts", () => {
       const copies = [...files.values()].filter((content) => content.includes(text)).length;
       deepEqual({ copies, inSnapshot: stored.includes(text) }, { copies: 1, inSnapshot: false }, text);
     }
+  });
+
+  it("accepts the tutorial's servers.ui, and opens no port for it", async () => {
+    const withUi = await runInitStack((config) => editConfigBlock(config, "servers", (servers) => (servers.ui = true)));
+    const listRules = (program: FixtureRun) => listResources(program, "SecurityGroupRule").map(({ name }) => name);
+
+    deepEqual(new Set(listRules(withUi)), new Set(listRules(run)));
   });
 
   it("passes the policy pack", () => {
