@@ -45,15 +45,23 @@ export function withDeploymentOptions<Args extends unknown[], Options extends Op
 /**
  * Accepts the stack before a command's own arguments, and passes it on as `--stack`.
  * @param operands the command's own arguments, as in its usage line. Their number must be fixed.
+ * @param replacedBy an option that takes the place of those arguments
  */
-export function withStackArgument<T extends CommandUnknownOpts>(command: T, operands: readonly string[] = []): T {
-  const usage = ["[stack]", ...operands].join(" ");
-  command.usage(`[options] ${usage}`).allowExcessArguments();
+export function withStackArgument<T extends CommandUnknownOpts>(
+  command: T,
+  operands: readonly string[] = [],
+  replacedBy?: string,
+): T {
+  const formatUsage = (names: readonly string[]): string => ["[stack]", ...names].join(" ");
+  command.usage(`[options] ${formatUsage(operands)}`).allowExcessArguments();
 
   return command.hook("preAction", () => {
+    const isReplaced = replacedBy !== undefined && command.getOptionValue(replacedBy) !== undefined;
+    const expected = isReplaced ? [] : operands;
+
     const [stack, ...rest] = command.args;
-    if (stack === undefined || rest.length < operands.length) return;
-    if (rest.length > operands.length) command.error(`too many arguments. Expected ${usage}`);
+    if (stack === undefined || rest.length < expected.length) return;
+    if (rest.length > expected.length) command.error(`too many arguments. Expected ${formatUsage(expected)}`);
 
     if (command.getOptionValueSource("stack") === "cli") checkSameStack(stack, String(command.getOptionValue("stack")));
     command.setOptionValueWithSource("stack", stack, "cli");

@@ -2,7 +2,7 @@ import { Command, Option } from "@commander-js/extra-typings";
 import { formatCommand } from "../../../lib/util/hints";
 import type { DeploymentOptions } from "../../deployment/deployment";
 import { defineCommand, formatExamples, Subcommand, throwAsUsageError, UsageError } from "../../framework/command";
-import { resolveAndPrintStack, withDeploymentOptions } from "../../framework/options";
+import { resolveAndPrintStack, withDeploymentOptions, withStackArgument } from "../../framework/options";
 import { waitForInterrupt } from "../../framework/signals";
 import type { LogsOptions } from "./logs";
 import { defaultLines, levels, parseDuration, parseLines, parseSince, parseUnit } from "./options";
@@ -27,25 +27,17 @@ const examples = formatExamples(
   "Exit code: 0 if the log was read, 2 if it could not be read, 130 after Ctrl-C.",
 );
 
-/** Parses `[STACK] SERVER`, or `[STACK]` with --node. @returns the name of the server or the node */
-function parseOperands(
-  [first, second]: readonly [string | undefined, string | undefined],
-  { node, level, duration }: LogsOptions,
-): { stack: string | undefined; name: string } {
+/** @returns the name of the server or the node */
+function parseTarget(server: string | undefined, { node, level, duration }: LogsOptions): string {
   if (duration !== undefined && level === undefined) throw new UsageError("--duration applies only with --level");
+  if (node !== undefined) return node;
 
-  if (node !== undefined) {
-    if (second !== undefined) throw new UsageError("pass either a server or --node");
-    return { stack: first, name: node };
-  }
-
-  if (first === undefined) throw new UsageError("name a server, or pass --node NODE for an agent");
-  const name = second ?? first;
+  if (server === undefined) throw new UsageError("name a server, or pass --node NODE for an agent");
   if (level !== undefined) {
-    const monitor = formatCommand("exec", `--server ${name} --timeout 30 -- consul monitor -log-level ${level}`);
+    const monitor = formatCommand("exec", `--server ${server} --timeout 30 -- consul monitor -log-level ${level}`);
     throw new UsageError(`--level applies only with --node. For a server, run \`${monitor}\``);
   }
-  return { stack: second === undefined ? undefined : first, name };
+  return server;
 }
 
 /**
@@ -55,11 +47,10 @@ function parseOperands(
 export function createLogsCommand(cloud?: DeploymentOptions["cloud"], waitForStop = waitForInterrupt): Subcommand {
   return defineCommand(
     () =>
-      withDeploymentOptions(new Command("logs"))
+      withDeploymentOptions(withStackArgument(new Command("logs"), ["<server>"], "node"))
         .summary("print the log of a server or an agent")
         .usage("[options] [stack] <server> | [options] [stack] --node <node>")
         .description(description)
-        .argument("[stack]", "same as --stack")
         .argument("[server]", "name of the server, as shown by status")
         .option("--node <node>", "in place of a server: the name or address of an agent's node")
         .addOption(
@@ -86,9 +77,9 @@ export function createLogsCommand(cloud?: DeploymentOptions["cloud"], waitForSto
         .option("--json", "print one JSON object per line")
         .addHelpText("after", examples),
 
-    async ({ args, options, write }) => {
-      const { stack: stackArgument, name } = parseOperands(args, options);
-      const stack = await resolveAndPrintStack(stackArgument, options.stack);
+    async ({ args: [server], options, write }) => {
+      const name = parseTarget(server, options);
+      const stack = await resolveAndPrintStack(undefined, options.stack);
       const { openDeployment } = await import("../../deployment/deployment");
       const { printLogs } = await import("./logs");
 

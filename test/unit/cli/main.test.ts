@@ -90,6 +90,7 @@ describe("consul-alicloud", () => {
       "start prod": [],
       "logs prod consul-1": ["consul-1"],
       "logs consul-1 --stack prod": ["consul-1"],
+      "logs prod --node node-1": [],
       "rotate gossip prod": [],
       "rotate --stack prod ca prod": [],
       "rotate app-token prod orders": ["orders"],
