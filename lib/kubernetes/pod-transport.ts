@@ -1,6 +1,6 @@
 import { renderPlainCommand } from "../consul/commands";
 import { listServerPods, serverStatefulSetName } from "../pod/pod";
-import { explainNotRunning, getConsulStatus, isPodReady } from "./pod";
+import { explainNotRunning, getConsulStatus, isPodReady, Pod } from "./pod";
 import { ExitError } from "../transport/execute";
 import type { KubectlOptions } from "./kubectl";
 import * as kubectl from "./kubectl";
@@ -10,8 +10,6 @@ interface PodSummary {
   readonly name: string;
   readonly status: string;
   readonly isReady: boolean;
-  readonly node: string | undefined;
-  readonly nodeAddress: string | undefined;
   readonly error: string | undefined;
 }
 
@@ -87,20 +85,24 @@ export function createAgentTransport(
 
 /** Lists the agent pods that have a node. A host has the pod's name as its ID, and the node's as its name. */
 export async function listAgentPods(cluster: KubectlOptions): Promise<{ host: Host; address: string }[]> {
-  return (await listPods(cluster, "agent")).flatMap(({ name, status, node, nodeAddress = "" }) =>
-    node === undefined ? [] : [{ host: { id: name, name: node, status }, address: nodeAddress }],
-  );
+  return (await readPods(cluster, "agent")).flatMap((pod) => {
+    if (pod.spec.nodeName === undefined) return [];
+
+    const host = { id: pod.metadata.name, name: pod.spec.nodeName, status: getConsulStatus(pod) };
+    return [{ host, address: pod.status.hostIP ?? "" }];
+  });
+}
+
+function readPods(cluster: KubectlOptions, component: "server" | "agent"): Promise<Pod[]> {
+  const selector = `app.kubernetes.io/name=consul,app.kubernetes.io/component=${component}`;
+  return requireAccess(cluster, kubectl.listPods(cluster, selector));
 }
 
 async function listPods(cluster: KubectlOptions, component: "server" | "agent"): Promise<PodSummary[]> {
-  const selector = `app.kubernetes.io/name=consul,app.kubernetes.io/component=${component}`;
-  const pods = await requireAccess(cluster, kubectl.listPods(cluster, selector));
-  return pods.map((pod) => ({
+  return (await readPods(cluster, component)).map((pod) => ({
     name: pod.metadata.name,
     status: getConsulStatus(pod),
     isReady: isPodReady(pod),
-    node: pod.spec.nodeName,
-    nodeAddress: pod.status.hostIP,
     error: explainNotRunning(pod),
   }));
 }
