@@ -33,7 +33,7 @@ config:
         address: 10.18.190.70
     allowedCidrs:
       nodes: [10.18.0.0/16]
-      # Includes the Kubernetes nodes, because Prometheus and the ACL token Job call the API from there.
+      # Includes the Kubernetes nodes, because Prometheus calls the API from there.
       api: [10.18.0.0/16]
     # Security group of the Kubernetes nodes. Rules are added to allow gossip from the servers.
     nodeSecurityGroupId: sg-uf6example000000000n

@@ -36,7 +36,7 @@ config:
       size: 20
     allowedCidrs:
       nodes: [10.17.0.0/16]
-      # Includes the Kubernetes nodes, because Prometheus and the ACL token Job call the API from there.
+      # Includes the Kubernetes nodes, because Prometheus calls the API from there.
       api: [10.17.0.0/16]
     nodeSecurityGroupId: sg-bp1example00000000pn
     ui: true

@@ -10,7 +10,6 @@ import {
   isAgentDaemonSet,
   isCacheDaemonSet,
   isSet,
-  isTokensJob,
   mayEqual,
   Properties,
   ResourceView,
@@ -36,12 +35,11 @@ export function checkPodPrivileges(resource: ResourceView): string[] {
 
   if (pod.hostPID === true || pod.hostIPC === true) messages.push("hostPID and hostIPC are not allowed");
 
-  const needsHostNetwork = isAgentDaemonSet(resource) || isCacheDaemonSet(resource) || isTokensJob(resource);
+  const needsHostNetwork = isAgentDaemonSet(resource) || isCacheDaemonSet(resource);
   if (pod.hostNetwork === true && !needsHostNetwork) {
-    messages.push("hostNetwork is allowed only for the agents, their cache and the ACL token Job");
+    messages.push("hostNetwork is allowed only for the agents and their cache");
   }
-  if (isTokensJob(resource)) messages.push(...checkNetworkOnlyAccess(pod, "the ACL token Job"));
-  if (isCacheDaemonSet(resource)) messages.push(...checkNetworkOnlyAccess(pod, "the cache"));
+  if (isCacheDaemonSet(resource)) messages.push(...checkCacheAccess(pod));
 
   for (const volume of asRecords(pod.volumes)) {
     const path = asString(getPath(volume, "hostPath", "path"));
@@ -52,15 +50,12 @@ export function checkPodPrivileges(resource: ResourceView): string[] {
   return [...messages, ...getContainers(pod).flatMap(checkContainerPrivileges)];
 }
 
-/**
- * ECS servers accept connections from node addresses but not from pod addresses, so the ACL token Job uses the host
- * network. So does the cache, to listen on the node's address. They must have no other access to the node.
- */
-function checkNetworkOnlyAccess(pod: Properties, workload: string): string[] {
+/** The cache uses the host network to listen on the node's address. It must have no other access to the node. */
+function checkCacheAccess(pod: Properties): string[] {
   const messages: string[] = [];
 
   if (asRecords(pod.volumes).some((volume) => isSet(volume.hostPath))) {
-    messages.push(`${workload} must not mount a hostPath volume`);
+    messages.push("the cache must not mount a hostPath volume");
   }
 
   for (const container of getContainers(pod)) {

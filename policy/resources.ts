@@ -50,11 +50,6 @@ export function isServerStatefulSet(resource: ResourceView): boolean {
   return resource.type === "kubernetes:apps/v1:StatefulSet" && hasComponentLabel(resource, "server");
 }
 
-/** Whether the resource is the Job that creates ACL tokens. */
-export function isTokensJob(resource: ResourceView): boolean {
-  return resource.type === "kubernetes:batch/v1:Job" && hasComponentLabel(resource, "access-tokens");
-}
-
 /** An unknown label counts as a match. */
 export function hasComponentLabel({ props }: ResourceView, component: string): boolean {
   return mayEqual(getPath(props, "metadata", "labels", "app.kubernetes.io/component"), component);

@@ -166,7 +166,7 @@ export const securityRules: readonly RiskRule[] = [
   ["servers.autoEncrypt", becomes(false), "The agents have no client certificate"],
   ["servers.verifyServerHostname", becomes(false), skipsHostname],
   ["servers.agentToken", addedOrChanged, "Every node gets that token's permissions"],
-  ["servers.managementToken", addedOrChanged, "The stack and its Jobs hold a token that can create any other"],
+  ["servers.managementToken", addedOrChanged, "The stack holds a token that can create any other"],
   ["servers.aclDefaultPolicy", becomes("allow"), "The agents allow requests without a token"],
 
   ["agents.listen", extended, "The agents serve HTTP and DNS on these addresses"],
@@ -263,7 +263,7 @@ export const accessRules: readonly RiskRule[] = [
 
   ["cluster.privateEndpoint", turnedOn, "Pipelines and commands outside the VPC no longer reach the Kubernetes API"],
   ["servers.allowedCidrs.nodes", cidrsReduced, "The agents at these addresses are cut off from the servers"],
-  ["servers.allowedCidrs.api", cidrsReduced, "Clients and Jobs at these addresses no longer reach the servers' API"],
+  ["servers.allowedCidrs.api", cidrsReduced, "Clients at these addresses no longer reach the servers' API"],
   ["servers.nodeSecurityGroupId", changedOrRemoved, losesGossip],
   ["agents.nodeSecurityGroupId", changedOrRemoved, losesGossip],
   ["servers.metadataTokens", becomes("required"), "An image with cloud-init before 23.2.2 cannot read its user data"],
@@ -286,7 +286,7 @@ export const accessRules: readonly RiskRule[] = [
   ["servers.verifyServerHostname", turnedOn, mustMatchServers],
   ["servers.domain", changed, "The agents no longer answer DNS queries for the present domain, unless it is consul"],
   ["servers.otherGossipKey", changedOrRemoved, "Nodes that still encrypt with that gossip key are cut off"],
-  ["servers.agentToken", removed, "Unless a Job creates another token, the agents cannot register their nodes"],
+  ["servers.agentToken", removed, "Unless the stack creates another token, the agents cannot register their nodes"],
   ["servers.managementToken", removed, "The stack can no longer create or revoke tokens"],
   ["servers.aclDefaultPolicy", becomes("deny"), "The agents deny requests without a token"],
 

@@ -1,9 +1,26 @@
-import type { Settings } from "./schema";
+import { listConfigEntries } from "../lib/consul/config/tree";
+import { connectsThroughAgents } from "./contents";
+import type { PlainSettings, Settings } from "./schema";
 
-/** Whether the stack has a feature that runs pods which call the servers' API directly. */
-export function callsApiFromNodes(
-  settings: Partial<Record<keyof Pick<Settings, "cluster" | "apps" | "logins" | "monitoring">, unknown>>,
-): boolean {
-  const { cluster, apps, logins, monitoring } = settings;
-  return cluster !== undefined && [apps, logins, monitoring].some((feature) => feature !== undefined);
+type AnySettings = Settings | PlainSettings;
+
+/** Whether the stack has pods that call the servers' API directly: Prometheus, or one that applies tokens. */
+export function callsApiFromNodes(settings: AnySettings): boolean {
+  const { apps, logins, monitoring } = settings;
+  const hasTokens = apps !== undefined || logins !== undefined;
+
+  return monitoring?.scrape === true || (hasTokens && connectsThroughAgents(settings) && !canForwardAcl(settings));
+}
+
+/** Whether the stack has agents in Kubernetes whose `extraConfig` is sure to let them write ACL objects. */
+export function canForwardAcl({ agents }: AnySettings): boolean {
+  if (agents?.platform !== "kubernetes") return false;
+
+  const listValues = (name: string): string[] =>
+    listConfigEntries(agents.extraConfig).flatMap(({ key, value }) =>
+      key === `http_config.${name}` ? [value].flat().map(String) : [],
+    );
+  const blocksAcl = (prefix: string): boolean => "/v1/acl/".startsWith(prefix) || prefix.startsWith("/v1/acl/");
+
+  return listValues("allow_write_http_from").length === 0 && !listValues("block_endpoints").some(blocksAcl);
 }

@@ -31,7 +31,9 @@ const api = z
       ),
   })
   .prefault({})
-  .describe("How the token Job, Prometheus and `ui` reach the servers' HTTP API. Agents do not use it.");
+  .describe(
+    "How Prometheus, `ui` and the pod that creates the agent token reach the servers' HTTP API. Agents do not use it.",
+  );
 
 export const existingServers = z
   .strictObject({
@@ -78,7 +80,7 @@ export const existingServers = z
     agentToken: token
       .optional()
       .describe(
-        "ACL token with which agents register their nodes. If not set, a Job creates one with `servers.managementToken`. If neither is set, agents run without ACLs.",
+        "ACL token with which agents register their nodes. If not set, the stack creates one with `servers.managementToken`. If neither is set, agents run without ACLs.",
       ),
     managementToken: token
       .optional()
@@ -100,3 +102,8 @@ export const existingServers = z
       }
     }),
   );
+
+/** Whether the stack creates the agents' token, because the settings have none. */
+export function createsAgentToken(servers: { agentToken?: unknown; managementToken?: unknown }): boolean {
+  return servers.agentToken === undefined && servers.managementToken !== undefined;
+}

@@ -5,6 +5,7 @@ import { listServerPods } from "../lib/pod/pod";
 import { isNewer, oldestSupportedVersion, supportsPolicyBinding } from "../lib/consul/versions/releases";
 import { formatDocsPath } from "../lib/util/hints";
 import { getRamNames, getServersRegion, parseRrsaClusterId } from "./backups";
+import { createsAgentToken } from "./existing-servers";
 import { clusterAccessError, cluster as clusterSchema } from "./cluster";
 import { expectedApiServer } from "./logins";
 import { validatePeers } from "./peers";
@@ -58,7 +59,8 @@ function validateExistingServers(settings: ParsedSettings, report: IssueReporter
   const { servers, agents, machines, gossip, backups, gate } = settings;
   if (servers?.platform !== "existing") return;
 
-  if (agents === undefined && machines === undefined) {
+  // Without agents, an update revokes the token that the stack has created for them.
+  if (agents === undefined && machines === undefined && !createsAgentToken(servers)) {
     report(["agents"], "existing servers require consul:agents or consul:machines: otherwise the stack is empty");
   }
   if (gossip.existingKey !== undefined) {
@@ -90,7 +92,7 @@ function validateExistingServerTokens(settings: ParsedSettings, report: IssueRep
     if (cluster === undefined && agentToken === undefined) {
       report(
         ["servers", "agentToken"],
-        "required without consul:cluster: only a Kubernetes Job can create it from the management token",
+        "required without consul:cluster: the stack creates it from a pod, which can reach the servers",
       );
     }
     return;

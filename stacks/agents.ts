@@ -1,3 +1,4 @@
+import type { DaemonSet } from "@pulumi/kubernetes/apps/v1/daemonSet";
 import * as pulumi from "@pulumi/pulumi";
 import { describeAgent } from "../components/agent-node";
 import { createKubernetesAgents } from "../components/kubernetes/agents/agents";
@@ -15,6 +16,8 @@ import { Stack } from "./stack";
 export interface Agents {
   /** Resolves when the agent on every working node runs the desired configuration. */
   readonly ready: pulumi.Output<unknown>;
+  /** Undefined unless the agents run in Kubernetes. */
+  readonly daemonSet?: DaemonSet;
   /** The configuration to add to CoreDNS manually. Empty if there is nothing to add. */
   readonly dnsSnippet: pulumi.Output<string>;
   /** If it is the cache, it resolves only when the cache is running. */
@@ -30,7 +33,7 @@ export function createAgents({ settings, cluster }: Stack, servers: Servers): Ag
   if (agents?.platform === "kubernetes" && cluster) {
     const agentSettings = { ...agents, extraConfig: getAgentExtraConfig(settings) };
     // Wait for the servers: an agent may run an older Consul version than its servers, but not a newer one.
-    const ready = createKubernetesAgents(agentSettings, cluster, servers.outputs, servers.ready);
+    const { ready, daemonSet } = createKubernetesAgents(agentSettings, cluster, servers.outputs, servers.ready);
     const clusterDns = createClusterDns(dns, cluster);
 
     const cacheReady = agents.cache.enabled ? createNodeCache(agents, cluster, clusterDns) : undefined;
@@ -39,6 +42,7 @@ export function createAgents({ settings, cluster }: Stack, servers: Servers): Ag
     );
     return {
       ready,
+      daemonSet,
       dnsSnippet: clusterDns.snippet,
       appEndpoint,
       configMaps: createAccessConfigMaps(cluster, appEndpoint),

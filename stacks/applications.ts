@@ -1,5 +1,5 @@
 import * as pulumi from "@pulumi/pulumi";
-import { AccessTokens, TokenHolder } from "../components/kubernetes/apps/access-tokens";
+import { AccessTokens, AccessTokensArgs, TokenHolder } from "../components/kubernetes/apps/access-tokens";
 import {
   buildAppAccess,
   buildAppEnvironment,
@@ -17,17 +17,20 @@ import { controllerName } from "../lib/controller/files";
 import { buildControllerRules } from "../lib/controller/rules";
 import { getAccessName, getAppConfigMapName, getAppSecretName } from "../lib/update/resource-names";
 import { Settings } from "../settings";
+import { canForwardAcl } from "../settings/api-access";
 import { revokesPreviousToken } from "../settings/apps";
+import { connectsThroughAgents } from "../settings/contents";
 import { isFollowed, listFollowedNamespaces } from "../settings/controller";
 import { Agents } from "./agents";
-import { connectToConsul } from "./contents";
 import { ConsulOutputs } from "./outputs";
 import { Servers } from "./server-types";
 import { Stack } from "./stack";
-import { protectTokens, recordAppsOwner } from "./token-owner";
+import { recordAppsOwner } from "./token-owner";
+import { routeThroughAgents, routeThroughJob, routeThroughServers } from "./token-servers";
 
 type App = NonNullable<Settings["apps"]>[number];
 
+const accountName = "consul-access-tokens";
 const snapshotTokenName = "consul-snapshots";
 const metricsTokenName = "consul-metrics";
 
@@ -35,40 +38,53 @@ const metricsTokenName = "consul-metrics";
  * Creates the ACL tokens of applications and add-ons, and the auth method for Kubernetes service accounts. Returns
  * undefined if none of these is needed.
  */
-export function createTokens(stack: Stack, servers: Servers): AccessTokens | undefined {
+export function createTokens(stack: Stack, servers: Servers, agents: Agents): AccessTokens | undefined {
   const { settings, scope, cluster } = stack;
-  const { apps, logins, gate } = settings;
+  const { apps, logins } = settings;
   const holders = (apps ?? []).map(buildAppTokenHolder);
   if (cluster) holders.push(...listAddOnTokenHolders(cluster, servers));
 
   // An empty list in the settings still needs the component, to revoke the last tokens.
   const managesTokens = apps !== undefined || logins !== undefined || holders.length > 0;
-  if (!managesTokens) return undefined;
+  const tokenServers = managesTokens ? selectRoute(stack, servers, agents) : undefined;
+  if (tokenServers === undefined) return undefined;
 
-  const name = getAccessName(scope.name);
-  const hasTokensInUse = holders.length > 0 || (logins?.namespaces ?? []).length > 0;
   const stackName = recordAppsOwner(stack);
-  const commonArgs = { holders, stackName, protect: settings.protect && hasTokensInUse };
+  const args = {
+    holders,
+    stackName,
+    cluster,
+    servers: tokenServers,
+    extraObjects: cluster ? createLogins(cluster, stackName) : [],
+    // With a cluster, only the guard against removing tokens applies: a rollback to 0.10.0 has to delete the resource.
+    protect: settings.protect && cluster === undefined && holders.length > 0,
+  };
   // Tokens need only a leader, not a fully healthy cluster, so a leaked token can be revoked while a server is down.
-  const dependsOn = servers.created;
+  const opts = pulumi.mergeOptions(cluster?.opts ?? scope.opts, { dependsOn: servers.created });
+  const access = new AccessTokens(getAccessName(scope.name), args, opts);
+  if (!cluster) return access;
 
-  if (!cluster) {
-    const connect = connectToConsul(settings, servers);
-    if (connect === undefined) return undefined;
-
-    const createClient = async () => (await connect()).send;
-    const args = { ...commonArgs, servers: { createClient, waitMinutes: gate.waitMinutes } };
-    return new AccessTokens(name, args, { ...scope.opts, dependsOn });
-  }
-
-  const job = { cluster, serverOutputs: servers.outputs, serviceAccountName: "consul-access-tokens" };
-  const args = { ...commonArgs, extraObjects: createLogins(cluster, stackName), job };
-  const access = new AccessTokens(name, args, pulumi.mergeOptions(cluster.opts, { dependsOn }));
-
-  // These wait for the Job, so the auth method exists by the time an application can read its name.
-  createLoginConfigMaps(cluster, stackName, access);
-  protectTokens(stack, access, hasTokensInUse);
+  // Releases up to 0.10.0 protected this account, and an update cannot delete a protected resource.
+  if (settings.protect && typeof tokenServers !== "function") access.createAccount(cluster, accountName);
+  // The auth method exists by the time an application can read its name.
+  createLoginConfigMaps(cluster, stackName, access.applied);
   return access;
+}
+
+/** Undefined for the servers of `npm start`. */
+function selectRoute(stack: Stack, servers: Servers, agents: Agents): AccessTokensArgs["servers"] | undefined {
+  const { settings, cluster } = stack;
+  const { daemonSet, ready } = agents;
+  if (!cluster || !connectsThroughAgents(settings)) return routeThroughServers(stack, servers);
+  if (daemonSet && canForwardAcl(settings))
+    return routeThroughAgents(stack, cluster, servers.outputs, { daemonSet, ready });
+
+  return (access) => routeThroughJob(cluster, servers.outputs, access.createAccount(cluster, accountName));
+}
+
+/** Whether the stack has a token for an application, an add-on or a login. */
+export function hasTokensInUse({ logins }: Settings, access: AccessTokens | undefined): boolean {
+  return Object.keys(access?.tokens ?? {}).length > 0 || (logins?.namespaces ?? []).length > 0;
 }
 
 function buildAppTokenHolder(app: App): TokenHolder {
@@ -135,9 +151,9 @@ export function createAddOns(
     const namespaces = listFollowedNamespaces(settings);
     const token = access?.secrets[controllerName] ?? "";
     const controller = namespaces.length > 0 ? createController(cluster, { agents, namespaces, token }) : undefined;
-    if (controller && token !== "") access?.revokeReplacedToken(controller);
+    if (controller && token !== "") access?.revokeReplacedToken(controller.deployment, controller.secretName);
 
-    createInjection(cluster, agents, controller);
+    createInjection(cluster, agents, controller?.deployment);
   }
 }
 

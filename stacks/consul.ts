@@ -14,15 +14,17 @@ import { Settings } from "../settings";
 import { getNodeSecurityGroupId } from "../settings/ownership";
 import { buildMachineUserData } from "./agent-user-data";
 import { createAgents } from "./agents";
-import { buildAppOutputs, createAddOns, createTokens } from "./applications";
+import { buildAppOutputs, createAddOns, createTokens, hasTokensInUse } from "./applications";
 import { createContents, loadContents, releaseContents } from "./contents";
 import { protectData } from "./data-protection";
+import { hasOwnAgentToken } from "./existing-servers";
 import { buildDaysLeft, warnBeforeExpiry } from "./expiry";
 import { ConsulOutputs, outputsVersion } from "./outputs";
 import { createPeers } from "./peers";
 import { createServers } from "./servers";
-import { checkStackSize } from "./size-limits";
+import { warnAboutStackSize } from "./size-limits";
 import { Stack } from "./stack";
+import { protectTokens } from "./token-owner";
 
 /**
  * Creates the deployment that the settings describe: servers, agents or both.
@@ -34,7 +36,7 @@ export function createConsulStack(
   podTransportFactory = createPodTransport,
   parentScope: Scope = { name: defaultClusterName, opts: {} },
 ): ConsulOutputs {
-  checkStackSize(settings);
+  warnAboutStackSize();
 
   // The quorum gate runs in resource hooks. Older CLIs may treat a failed hook as only a warning.
   const cliVersionChecked = pulumi.requirePulumiVersion(">=3.238.0");
@@ -54,7 +56,10 @@ export function createConsulStack(
   const agents = createAgents(stack, servers);
   const retired = servers.retire(agents.ready);
 
-  const access = createTokens(stack, servers);
+  const access = createTokens(stack, servers, agents);
+  const hasTokens = hasTokensInUse(settings, access) || hasOwnAgentToken(settings);
+  protectTokens(stack, [servers.ready, access?.applied], hasTokens);
+
   const contentsSynced = contents && createContents(stack, contents, { servers, agents, access, retired });
   const contentsReleased = contents ? undefined : releaseContents(stack, servers, retired);
   createAddOns(stack, servers, access);

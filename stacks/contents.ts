@@ -141,17 +141,18 @@ export function releaseContents(
 export function connectToConsul(
   settings: Settings,
   { transport, outputs }: Servers,
-): (() => Promise<ConsulClient>) | undefined {
+): ((attempt?: number) => Promise<ConsulClient>) | undefined {
   if (transport === undefined) return undefined;
 
   const limits = settings.servers?.platform === "ecs" ? cloudAssistantLimits : execLimits;
-  return async () => {
+  return async (attempt = 0) => {
     const token = await resolveOutput(outputs.managementToken);
     // Agents do not have the management token in a file.
     return createRemoteClient({
       transport,
       limits,
       token,
+      attempt,
       managementToken: connectsThroughAgents(settings) ? undefined : token,
     });
   };

@@ -1,5 +1,5 @@
 import * as pulumi from "@pulumi/pulumi";
-import { AccessTokens, TokenJobArgs } from "../components/kubernetes/apps/access-tokens";
+import { AccessTokens } from "../components/kubernetes/apps/access-tokens";
 import { ClusterAccess } from "../components/kubernetes/cluster/cluster";
 import { createRandomToken } from "../components/random";
 import { buildAgentRules } from "../lib/consul/acl/objects";
@@ -7,10 +7,12 @@ import { buildGrantObjects } from "../lib/consul/acl/applications";
 import { mergeConfig } from "../lib/consul/config/tree";
 import { buildAgentOverrides, resolveServerApi } from "../lib/consul/config/existing-servers";
 import { ExistingServersSettings, Settings } from "../settings";
+import { createsAgentToken } from "../settings/existing-servers";
 import type { Expiry } from "./outputs";
 import type { ServerOutputs, Servers } from "./server-types";
 import { Stack } from "./stack";
 import { recordAgentsOwner } from "./token-owner";
+import { routeThroughJob } from "./token-servers";
 
 type ExistingServers = Pick<Servers, "outputs" | "addresses"> & Partial<Pick<Servers, "ready">>;
 
@@ -22,11 +24,16 @@ export function useExistingServers(stack: Stack, servers: ExistingServersSetting
   const { addresses } = servers;
   const outputs = buildServerOutputs(stack.settings, servers);
 
-  const needsAgentToken = servers.agentToken === undefined && servers.managementToken !== undefined;
-  if (!needsAgentToken || !stack.cluster) return { outputs, addresses };
+  if (!createsAgentToken(servers) || !stack.cluster) return { outputs, addresses };
 
   const { agentToken, access } = createAgentToken(stack, stack.cluster, outputs);
-  return { outputs: { ...outputs, agentToken }, addresses, ready: pulumi.output([access]) };
+  return { outputs: { ...outputs, agentToken }, addresses, ready: access.applied };
+}
+
+/** Whether the stack keeps a token for its agents valid on existing servers. Without agents, an update revokes it. */
+export function hasOwnAgentToken({ servers, agents, machines }: Settings): boolean {
+  const hasAgents = agents !== undefined || machines !== undefined;
+  return servers?.platform === "existing" && createsAgentToken(servers) && hasAgents;
 }
 
 function buildServerOutputs({ datacenter }: Settings, servers: ExistingServersSettings): ServerOutputs {
@@ -55,12 +62,12 @@ function toSecretOrEmpty(value: pulumi.Input<string> | undefined): pulumi.Output
   return value === undefined ? pulumi.output("") : pulumi.secret(value);
 }
 
-/** Generates the agents' ACL token, and runs a Job that creates it on the existing servers. */
+/** Generates the agents' ACL token, and creates it on the existing servers. */
 function createAgentToken(
   stack: Stack,
   cluster: ClusterAccess,
-  serverOutputs: TokenJobArgs["serverOutputs"],
-): { agentToken: pulumi.Output<string>; access: pulumi.Resource } {
+  outputs: ServerOutputs,
+): { agentToken: pulumi.Output<string>; access: AccessTokens } {
   const { settings, scope } = stack;
   const { agentGeneration, agentsWriteServices } = settings.tokens;
   const createToken = (generation: number) => createRandomToken(`${scope.name}-agent-token-${generation}`, scope.opts);
@@ -75,7 +82,9 @@ function createAgentToken(
   const rules = buildAgentRules(settings.version, [], agentsWriteServices);
   const objects = pulumi
     .all([owner, pulumi.all(validTokens)])
-    .apply(([owner, secrets]) => buildGrantObjects(owner, [{ name: "agents", rules, secrets }]));
+    .apply(([owner, secrets]) =>
+      buildGrantObjects(owner, hasOwnAgentToken(settings) ? [{ name: "agents", rules, secrets }] : []),
+    );
 
   const access = new AccessTokens(
     name,
@@ -84,7 +93,8 @@ function createAgentToken(
       extraObjects: pulumi.secret(objects),
       stackName: owner,
       protect: false,
-      job: { cluster, serverOutputs, serviceAccountName: "consul-agents-token" },
+      // No agent can forward a request before it has this token.
+      servers: (parent) => routeThroughJob(cluster, outputs, parent.createAccount(cluster, "consul-agents-token")),
     },
     cluster.opts,
   );

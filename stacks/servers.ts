@@ -169,7 +169,9 @@ function deployServers(stack: Stack, servers: ManagedServersSettings, config: Se
 
   if (servers.platform === "ecs") {
     const roleName = createBackupBucket(settings, scope)?.roleName ?? servers.roleName;
-    const apiForNodes = callsApiFromNodes(settings);
+    // With gRPC, an application may be HashiCorp's catalog sync, which connects to the servers themselves.
+    const maySyncCatalog = servers.grpc && cluster !== undefined && settings.apps !== undefined;
+    const apiForNodes = callsApiFromNodes(settings) || maySyncCatalog;
 
     const args = { settings, config, trust, servers, cloud, deployed: stack.deployed, roleName, apiForNodes };
     const { exist, ...ecs } = createEcsServers(scope.name, args, scope.opts);

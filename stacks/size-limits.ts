@@ -1,20 +1,14 @@
 import * as pulumi from "@pulumi/pulumi";
 import { getOperation } from "../components/pulumi/run";
-import type { Settings } from "../settings";
-import { checkSize, listSizeWarnings, measureAclSecret, measureConfig } from "../settings/size-limits";
-import { getStackName } from "./token-owner";
+import { listSizeWarnings, measureConfig } from "../settings/size-limits";
 
-/**
- * Warns near a limit. If the config is over its own, the program has not started, unless the system is not Linux.
- * @throws if Kubernetes would reject the Secret with the ACL objects
- */
-export function checkStackSize(settings: Settings): void {
+/** Warns near the limit. If the config is over it, the program has not started, unless the system is not Linux. */
+export function warnAboutStackSize(): void {
   if (getOperation() !== "update") return;
 
-  checkSize(measureAclSecret(settings, getStackName()));
-  for (const warning of listStackSizeWarnings(settings)) void pulumi.log.warn(warning);
+  for (const warning of listStackSizeWarnings()) void pulumi.log.warn(warning);
 }
 
-export function listStackSizeWarnings(settings: Settings): string[] {
-  return listSizeWarnings([measureAclSecret(settings, getStackName()), measureConfig(pulumi.runtime.allConfig())]);
+export function listStackSizeWarnings(): string[] {
+  return listSizeWarnings(measureConfig(pulumi.runtime.allConfig()));
 }

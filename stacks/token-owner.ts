@@ -2,7 +2,7 @@
 // With another stack's, it would revoke that stack's tokens.
 import * as pulumi from "@pulumi/pulumi";
 import { recordFirstValue } from "../components/pulumi/first-value";
-import { withoutDependencies } from "../components/pulumi/resolve-output";
+import { resolveIfKnown, withoutDependencies } from "../components/pulumi/resolve-output";
 import { deriveStackId, StackName } from "../lib/consul/acl/applications";
 import { ClusterState, listStored } from "../lib/update/cluster-state";
 import { getAccessName, getOwnerRecordName } from "../lib/update/resource-names";
@@ -11,7 +11,7 @@ import type { Settings } from "../settings";
 import type { Stack } from "./stack";
 
 /** Without the recorded ID, which has the same length as the one that the name gives. */
-export function getStackName(): StackName {
+function getStackName(): StackName {
   return { project: pulumi.getProject(), stack: pulumi.getStack() };
 }
 
@@ -29,7 +29,7 @@ export function recordAppsOwner(stack: Stack): pulumi.Output<StackName> {
   return recordOwner(stack, getAccessName(stack.scope.name), name, firstId);
 }
 
-/** The owner of the agents' token on existing servers. The applications' Job revokes whatever else has its own label. */
+/** The owner of the agents' token on existing servers. Under the applications' label, their sync would revoke it. */
 export function recordAgentsOwner(stack: Stack, access: string): pulumi.Output<StackName> {
   const name = { ...getStackName(), stack: `${pulumi.getStack()} (agents)` };
 
@@ -39,13 +39,19 @@ export function recordAgentsOwner(stack: Stack, access: string): pulumi.Output<S
 }
 
 /**
- * A destroy cannot revoke tokens, and on shared servers they would outlive it. So it is refused until the Job has revoked
- * them. Protecting a Kubernetes object instead would also block a move to another cluster.
+ * A destroy cannot revoke tokens, and on shared servers they would outlive it. So it is refused until an update has
+ * revoked them. Protecting a Kubernetes object instead would also block a move to another cluster.
+ * @param applied resolves when that update has written to Consul
  */
-export function protectTokens({ settings, scope }: Stack, access: pulumi.Resource, hasTokens: boolean): void {
-  if (!sharesServers(settings)) return;
+export function protectTokens(
+  { settings, scope, cluster }: Stack,
+  applied: readonly (pulumi.Output<pulumi.Resource[]> | undefined)[],
+  hasTokens: boolean,
+): void {
+  if (cluster === undefined || !sharesServers(settings)) return;
 
-  const opts = { ...scope.opts, dependsOn: access, ...(hasTokens && { protect: true }) };
+  const dependsOn = Promise.all(applied.map(async (output) => output && resolveIfKnown(output))).then(() => []);
+  const opts = { ...scope.opts, dependsOn, ...(hasTokens && { protect: true }) };
   new pulumi.Stash(`${scope.name}-tokens-to-revoke-first`, { input: "" }, opts);
 }
 

@@ -18,7 +18,7 @@ export function withWarnings<Outputs extends ConsulOutputs>(
 
   const warnings = outputs.expiry.apply((expiry) => [
     ...settingWarnings,
-    ...listStackSizeWarnings(settings),
+    ...listStackSizeWarnings(),
     ...listExpiryWarnings(expiry, settings.certificates.warnDays),
   ]);
   return { ...outputs, warnings: unknownInPlan(warnings) };

@@ -50,13 +50,13 @@ export function createProtectionPreflight({ protect }: Settings): Preflight {
 /** Only an export says what is protected. The CA is left out: it is removed only when it is no longer protected. */
 export function isProtectedByDefault(state: ClusterState, resource: StoredResource): boolean {
   const hasLogins = listStored(state, "Role", "login-reviewer").length > 0;
+  const hasCluster = state.resources.some(({ type }) => type === "pulumi:providers:kubernetes");
 
   switch (identify(resource.type, getName(resource).slice(state.name.length))) {
     case "ServiceAccount -login-reviewer":
       return hasLogins;
-    case "ServiceAccount -access-account":
     case "Grants -access-grants":
-      return hasLogins || listStored(state, "RandomPassword", "access-").length > 0;
+      return !hasCluster && listStored(state, "RandomPassword", "access-").length > 0;
     case "PersistentVolumeClaim -snapshots-volume":
       return true;
     default:

@@ -1,9 +1,9 @@
-// Only the stack's Job, or its Grants, revokes tokens. Deleting that resource revokes nothing. And a pod whose token is
+// Only the stack's Grants revokes tokens. Deleting that resource revokes nothing. And a pod whose token is
 // revoked stays ready, although its service leaves discovery.
 import { tokenSecretSuffix } from "../../lib/apps/object-names";
 import { formatNames } from "../../lib/util/names";
 import type { Pod } from "../../lib/kubernetes/pod";
-import { ClusterState, getName, listStored } from "../../lib/update/cluster-state";
+import { ClusterState, getName, listStored, readInput } from "../../lib/update/cluster-state";
 import { listAppSecrets, listLoginNamespaces, logsIn, usesSecret } from "../../lib/update/guards/connected-pods";
 import { getAccessName, getAppSecretName } from "../../lib/update/resource-names";
 import { formatDocsPath } from "../../lib/util/hints";
@@ -26,7 +26,7 @@ export function createTokenRemovalPreflight(settings: Settings, cluster: Cluster
   const isAllowed = gate.allowDeletion?.includes(allowedBy) ?? false;
 
   async function check(state: ClusterState, _: readonly string[], record: readonly string[]): Promise<void> {
-    checkRevocation(state);
+    checkRevocation(state, record);
     if (cluster === undefined || isAllowed) return;
 
     await checkRemovedApps(cluster, state);
@@ -45,11 +45,11 @@ export function createTokenRemovalPreflight(settings: Settings, cluster: Cluster
   return { triggers, check, runsInPreview: true };
 }
 
-function checkRevocation(state: ClusterState): void {
+function checkRevocation(state: ClusterState, record: readonly string[]): void {
   const revokesTokens = getRun().resources.some(
     ({ type, name }) => type === "consul:index:AccessTokens" && name === getAccessName(state.name),
   );
-  if (revokesTokens || !hasIssuedTokens(state)) return;
+  if (revokesTokens || !hasIssuedTokens(state, record)) return;
 
   throw new Error(
     "this update would remove the stack's last ACL tokens from the state, but leave them valid in Consul. " +
@@ -58,17 +58,29 @@ function checkRevocation(state: ClusterState): void {
 }
 
 /**
- * Pulumi deletes a token's resources last, so they are in the state until an update has revoked it. If the Job has never
- * succeeded, nobody has got a token, and a revert must not need another Job.
+ * Pulumi deletes a token's resources last, so they are in the state until an update has revoked it. If they have never
+ * been applied, nobody has got a token, and a revert must not need the servers.
  */
-function hasIssuedTokens(state: ClusterState): boolean {
-  const hasTokens = listStored(state, "RandomPassword", "access-").length > 0 || listLoginNamespaces(state).length > 0;
+function hasIssuedTokens(state: ClusterState, record: readonly string[]): boolean {
+  const [grants] = listStored(state, "Grants", "access-");
+  const applied = grants?.inputs?.grants;
+  if (Array.isArray(applied)) return applied.length > 0;
 
+  const hasLogins = listLoginNamespaces(state).length > 0 || parseLoginEntries(record).length > 0;
+  const hasTokens = listStored(state, "RandomPassword", "access-").length > 0 || hasLogins;
+  return hasTokens && (grants !== undefined || mayHaveRunJob(state));
+}
+
+/** Releases up to 0.10.0 applied tokens with a Job. A refresh forgets it with everything else if the cluster is gone. */
+function mayHaveRunJob(state: ClusterState): boolean {
   const withReplaced = { ...state, resources: [...state.resources, ...(state.replaced ?? [])] };
-  const writers = ["Job", "Grants"].flatMap((kind) => listStored(withReplaced, kind, "access-"));
-  const wasApplied = writers.some(({ initErrors = [] }) => initErrors.length === 0) || listAppSecrets(state).length > 0;
+  const hasSucceeded = listStored(withReplaced, "Job", "access-").some(
+    ({ initErrors = [] }) => initErrors.length === 0,
+  );
 
-  return hasTokens && wasApplied;
+  const hadCluster = state.resources.some(({ type }) => type === "pulumi:providers:kubernetes");
+  const hasObjects = state.resources.some((resource) => readInput(resource, "metadata.namespace") !== undefined);
+  return hasSucceeded || listAppSecrets(state).length > 0 || (hadCluster && !hasObjects);
 }
 
 async function checkRemovedApps(cluster: ClusterAccess, state: ClusterState): Promise<void> {

@@ -1,40 +1,117 @@
 import * as pulumi from "@pulumi/pulumi";
 import { AclObject } from "../../lib/consul/acl/objects";
-import type { GrantsArgs } from "../../lib/update/changes/acl";
+import { shortDigest } from "../../lib/consul/config/secrets";
+import type { ConsulRoute } from "../../lib/transport/consul-client";
 import { runStep } from "../../lib/update/run";
+import type { ServerIdentity } from "../../lib/update/stack-ids";
 import { steps } from "../../lib/update/steps";
 import { createHook, createLog, skipInRefresh } from "../lifecycle";
-import { getOperation } from "../pulumi/run";
+import { getOperation, getRun } from "../pulumi/run";
 import { resolveOutput } from "../pulumi/resolve-output";
 
+/** How an update reaches the servers that store the tokens. */
+export interface TokenServers {
+  /** Resolves to undefined under a fake Kubernetes provider, which has no pod to send requests through. */
+  readonly openRoute: () => Promise<ConsulRoute | undefined>;
+  /** How long to retry if the servers do not respond. New servers take minutes to start. */
+  readonly waitMinutes: number;
+  /** If it changes, the objects are applied again, because these may be other servers. */
+  readonly identity: pulumi.Input<ServerIdentity>;
+  /** Secret. Servers without TLS that were rebuilt at the same addresses differ only in their management token. */
+  readonly tokenDigest: pulumi.Input<string>;
+  /** What the route needs. */
+  readonly dependsOn?: pulumi.Input<pulumi.Resource[]>;
+}
+
+export interface GrantsArgs {
+  readonly servers: TokenServers;
+  /** The owner label in the descriptions of the objects. */
+  readonly owner: pulumi.Output<string>;
+  /** Secret. */
+  readonly objects: pulumi.Output<AclObject[]>;
+  /** A holder whose previous tokens stay valid until `revokeKeptTokens`. */
+  readonly keep?: string | undefined;
+}
+
 /**
- * ACL policies and tokens that `pulumi up` applies through a server. The component has no children and creates nothing
- * in the cloud. Its inputs record the desired objects without their secrets, and a hook applies them to Consul before
- * Pulumi saves the change to its state.
+ * ACL objects that `pulumi up` applies to Consul. The component creates nothing in the cloud. Its inputs record the
+ * desired objects without their secrets, and a hook applies them before Pulumi saves the change to its state.
  */
 export class Grants extends pulumi.ComponentResource {
-  constructor(
-    name: string,
-    args: Omit<GrantsArgs, "owner"> & { readonly owner: pulumi.Output<string> },
-    objects: pulumi.Output<AclObject[]>,
-    opts: pulumi.ComponentResourceOptions,
-  ) {
-    const isDestroy = getOperation() === "destroy";
-    const sync = async (): Promise<void> => {
-      const resolved = { ...args, owner: await resolveOutput(args.owner) };
-      await runStep({ log: createLog() }, steps.syncGrants, name, resolved, await resolveOutput(objects));
-    };
-    const hook = createHook(name, isDestroy ? {} : { apply: sync });
-    const hooks = { beforeCreate: [hook], beforeUpdate: [hook] };
-    const grants = pulumi.unsecret(objects.apply((resolved) => resolved.map(omitSecret)));
+  /**
+   * For `dependsOn`, which would not wait for a component without custom resources. It records no dependency in the
+   * state, so that deleting this component from the state takes no Secret with it.
+   */
+  readonly applied: pulumi.Output<pulumi.Resource[]>;
+  private readonly name: string;
+  private readonly revokeKept: () => Promise<void>;
 
-    // A destroy that fails has stored the inputs. They must differ from the next update's, so that it calls the hook.
-    const inputs = isDestroy ? { grants, isApplied: false } : { grants };
-    super("consul:index:Grants", name, inputs, { ...skipInRefresh(name, opts), hooks });
+  constructor(name: string, args: GrantsArgs, opts: pulumi.ComponentResourceOptions) {
+    const run = getRun();
+    // Unless this update applies the objects, an earlier one may have kept a token.
+    let mayHaveKept = true;
+
+    const hooks = createSyncHooks(name, async () => void (mayHaveKept = await sync(name, args)));
+    const grants = pulumi.unsecret(args.objects.apply((objects) => objects.map(omitSecrets)));
+    const { identity, tokenDigest } = args.servers;
+    const inputs = { owner: args.owner, servers: identity, tokenDigest, grants };
+    const allOpts = pulumi.mergeOptions(opts, { dependsOn: args.servers.dependsOn, hooks });
+    super("consul:index:Grants", name, markDestroy(inputs), skipInRefresh(name, allOpts));
     this.registerOutputs();
+
+    this.name = name;
+    this.revokeKept = async () => {
+      if (mayHaveKept) await sync(name, { ...args, keep: undefined });
+    };
+    this.applied = this.urn.apply((): pulumi.Resource[] => {
+      // With `--continue-on-error`, the URN resolves even if the hook has failed.
+      if (run.failure) throw run.failure;
+      return [];
+    });
+  }
+
+  /**
+   * Revokes the previous tokens of the holder in `keep`, once `user` has the current one.
+   * @param revision changes whenever `user` gets another token
+   */
+  revokeKeptTokens(user: pulumi.Resource, revision: pulumi.Input<string>): void {
+    const name = `${this.name}-revoke`;
+    const opts = { parent: this, dependsOn: user, hooks: createSyncHooks(name, this.revokeKept) };
+    new pulumi.ComponentResource("consul:index:Revocation", name, markDestroy({ revision }), skipInRefresh(name, opts));
   }
 }
 
-function omitSecret({ content }: AclObject): unknown {
-  return JSON.parse(content, (key, value: unknown) => (key === "SecretID" ? undefined : value));
+function createSyncHooks(name: string, apply: () => Promise<void>): pulumi.ResourceHookBinding {
+  const hook = createHook(name, getOperation() === "destroy" ? {} : { apply });
+  return { beforeCreate: [hook], beforeUpdate: [hook] };
+}
+
+/** A destroy that fails has stored the inputs. They must differ from the next update's, so that it calls the hook. */
+function markDestroy(inputs: pulumi.Inputs): pulumi.Inputs {
+  return getOperation() === "destroy" ? { ...inputs, isApplied: false } : inputs;
+}
+
+/** @returns whether a previous token of `keep` is still valid */
+async function sync(name: string, { servers, owner, objects, keep }: GrantsArgs): Promise<boolean> {
+  const route = await servers.openRoute();
+  if (route === undefined) return false;
+
+  let hasKept = false;
+  await runStep({ log: createLog() }, steps.syncGrants, name, {
+    route,
+    waitMinutes: servers.waitMinutes,
+    owner: await resolveOutput(owner),
+    objects: await resolveOutput(objects),
+    keep,
+    onKept: () => (hasKept = true),
+  });
+  return hasKept;
+}
+
+/** A token's accessor ID changes with its secret. An auth method needs a digest for that. */
+function omitSecrets({ content }: AclObject): unknown {
+  return JSON.parse(content, (key, value: unknown) => {
+    if (key === "SecretID") return undefined;
+    return key === "ServiceAccountJWT" ? `digest ${shortDigest(String(value))}` : value;
+  });
 }

@@ -31,7 +31,6 @@ const targets: readonly Target[] = [
   { effect: "`machineUserData` changes", select: readAgentUserData },
   { effect: "applications' ConfigMaps change", select: selectObjects(/^consul-app-access-/) },
   { effect: "**pods that use `appEnvironment` restart**", select: ({ outputs }) => outputs.appEnvironment },
-  { effect: "the tokens' Jobs run again", select: selectObjects(/^consul-access-(job|config)$/) },
   { effect: "the snapshots' CronJob changes", select: selectObjects(/^consul-snapshots/) },
 ];
 

@@ -1,10 +1,10 @@
-// The pods that a command starts for a test. Each is a Job's, because Kubernetes ends and deletes a Job by itself if the
-// command is killed.
+// The pods that a command or an update starts for a moment. Each is a Job's, because Kubernetes ends and deletes a Job by
+// itself if that process is killed.
 
 import { podLayout } from "../pod/pod";
 import { KubernetesApi } from "./api";
 
-interface TemporaryJobArgs {
+export interface TemporaryJobArgs {
   readonly name: string;
   readonly labels: Readonly<Record<string, string>>;
   /** The stack's `consul:cluster`. An admission policy may require its labels and annotations. */

@@ -1,5 +1,5 @@
 import { randomUUID } from "crypto";
-import type { ConsulClient, Request, Response } from "../consul/api/client";
+import type { ConsulClient, Request, Response, Send } from "../consul/api/client";
 import { readScript, stripComments } from "../consul/scripts";
 import { shellQuote } from "../util/escape";
 import { createStickyFailover, selectLastError, toError } from "../util/failover";
@@ -9,6 +9,20 @@ import type { Host } from "./transport";
 export interface ClientArgs extends ExchangeArgs {
   /** The ACL token for requests. Empty if ACLs are disabled. Secret. */
   readonly token: string;
+  /** See `ConsulRoute`. */
+  readonly attempt?: number;
+}
+
+/** A route to Consul's API, for work that is retried. */
+export interface ConsulRoute {
+  /** Each attempt, from 0, starts at another node. One that is cut off from the leader responds, but with errors. */
+  readonly connect: (attempt: number) => Promise<Send>;
+  /** Removes whatever `connect` has created. */
+  readonly close?: () => Promise<void>;
+}
+
+export function selectForAttempt<T>(candidates: readonly T[], attempt: number): T | undefined {
+  return candidates[attempt % candidates.length];
 }
 
 /** A Consul client that needs no network route: it runs curl on one of the nodes, and fails over to the next. */
@@ -16,7 +30,10 @@ export function createRemoteClient(args: ClientArgs): ConsulClient {
   const failOver = createStickyFailover<Host, string>(({ id }) => id);
 
   async function run(script: string): Promise<string> {
-    const nodes = (await args.transport.list()).filter(({ status }) => status === "Running");
+    const running = (await args.transport.list()).filter(({ status }) => status === "Running");
+    const first = (args.attempt ?? 0) % running.length;
+    const nodes = [...running.slice(first), ...running.slice(0, first)];
+
     const attempt = (node: Host) => exchange(args, node, script).catch(toError);
     return failOver(nodes, attempt, selectLastError("no Consul server is running"));
   }

@@ -7,7 +7,7 @@
 // registers one instance at a time, and Pulumi calls its hooks, so a driver for all four would be a second scheduler.
 
 import { applyServerAcl, syncGrantsWithRetry } from "./changes/acl";
-import { failJobsWithoutImages, reloadAgents, rollOutPods, validateAgentPod } from "./changes/agents";
+import { reloadAgents, rollOutPods, validateAgentPod } from "./changes/agents";
 import { hasExpiringCertificates, renewCertificates } from "./changes/certificates";
 import { installGossipKeys, mayHaveOldCredentials, removeOldCredentials } from "./changes/credentials";
 import { registerContentsFolder, releaseContents, syncContents, syncPeerings } from "./changes/data";
@@ -160,15 +160,9 @@ export const steps = {
   }),
   syncGrants: defineStep({
     title: "Write and revoke application tokens",
-    when: "The application tokens changed, in a stack without `cluster`",
+    when: "The tokens, the logins or the servers that store them changed",
     lock: "none",
     apply: syncGrantsWithRetry,
-  }),
-  failJobsWithoutImages: defineStep({
-    title: "End the Job that writes application tokens",
-    when: "The Job's image cannot be pulled",
-    lock: "none",
-    apply: failJobsWithoutImages,
   }),
   validateAgentPod: defineStep({
     title: "Try the new agent pod in a Job",

@@ -585,7 +585,7 @@ export interface ConsulClusterArgs {
          */
         rpcPort?: number;
         /**
-         * How the token Job, Prometheus and `ui` reach the servers' HTTP API. Agents do not use it.
+         * How Prometheus, `ui` and the pod that creates the agent token reach the servers' HTTP API. Agents do not use it.
          */
         api?: {
           /**
@@ -630,7 +630,7 @@ export interface ConsulClusterArgs {
          */
         verifyServerHostname?: boolean;
         /**
-         * ACL token with which agents register their nodes. If not set, a Job creates one with `servers.managementToken`. If neither is set, agents run without ACLs.
+         * ACL token with which agents register their nodes. If not set, the stack creates one with `servers.managementToken`. If neither is set, agents run without ACLs.
          */
         agentToken?: pulumi.Input<string>;
         /**

@@ -178,7 +178,7 @@ describe("docs/operations/replace-cluster.md", function () {
     const { allowedCidrs } = readSetting("prod-servers", "servers") as ServersBlock;
     const extend = (key: "nodes" | "api") => [
       ...allowedCidrs[key],
-      new RegExp(`allowedCidrs.${key} +(.*)`).exec(stdout)?.[1],
+      ...(new RegExp(`allowedCidrs.${key} +(.*)`).exec(stdout)?.slice(1) ?? []),
     ];
     firstCidrs = allowedCidrs.nodes;
     editServers({ allowedCidrs: { nodes: extend("nodes"), api: extend("api") } });

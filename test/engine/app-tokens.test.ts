@@ -1,16 +1,17 @@
 import { deepEqual, match, ok, rejects } from "assert/strict";
-import { readdirSync, readFileSync, writeFileSync } from "fs";
+import { existsSync, readdirSync, readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import { getLocalServers } from "../../cli/local-cluster/contents";
 import { programDir } from "../../cli/project/paths";
 import { useCleanups } from "../support/runner/cleanup";
 import { Project, requirePulumi } from "../support/engine/project";
 import { formatStackInit } from "../support/engine/vault";
+import { eventually } from "../support/harness/health";
 import { useCluster } from "../support/local/cluster";
 
 /** A program that issues tokens for applications outside Kubernetes, using the local servers. */
 const program = `
-import { readFileSync } from "fs";
+import { existsSync, readFileSync, rmSync } from "fs";
 import * as pulumi from "@pulumi/pulumi";
 import { AccessTokens } from "./components/kubernetes/apps/access-tokens";
 import { createLocalClient } from "./cli/local-cluster/contents";
@@ -18,7 +19,20 @@ import { keepComponentOutputs } from "./components/pulumi/deployed-outputs";
 pulumi.runtime.registerStackTransformation(keepComponentOutputs);
 const read = (file: string) => JSON.parse(readFileSync(file, "utf8"));
 const holders = read("holders.json").map((holder: object) => ({ secretName: "", generation: 1, revokeOld: false, ...holder }));
-const servers = { createClient: async () => createLocalClient(read("servers.json")).send, waitMinutes: 1 };
+const client = createLocalClient(read("servers.json"));
+// If the file "hang" exists, the last request is never sent.
+const send: typeof client.send = async (requests) => {
+  if (!existsSync("hang") || requests.at(-1)?.method !== "PUT") return client.send(requests);
+  await client.send(requests.slice(0, -1));
+  rmSync("hang");
+  return new Promise(() => undefined);
+};
+const servers = {
+  openRoute: async () => ({ connect: async () => send }),
+  waitMinutes: 1,
+  identity: { serverUrls: [], caCertificate: "" },
+  tokenDigest: "",
+};
 const stackName = { project: "consul", stack: "tokens" };
 const access = new AccessTokens("consul-access", { holders, stackName, servers, protect: true });
 // Depends on the tokens, as an application's KV contents do.
@@ -109,6 +123,22 @@ describe("ACL tokens for applications outside Kubernetes", function () {
     setHolders(billing, { name: "wrong", rules: ['service "wrong" { policy = "write" }'] });
     await project.expectSuccess(project.up);
     deepEqual(Object.keys(await readTokens()).sort(), ["billing", "wrong"]);
+  });
+
+  it("are completed by the next update if one is killed while it applies them", async () => {
+    const added = ["first", "second"].map((name) => ({ ...billing, name }));
+    setHolders(billing, ...added);
+    const marker = join(project.workDir, "hang");
+    writeFileSync(marker, "");
+
+    const isHanging = () => Promise.resolve().then(() => ok(!existsSync(marker)));
+    await project.run(project.up, eventually("no token was applied", isHanging, 240));
+    await project.unlock();
+    await project.expectSuccess(project.up);
+
+    const tokens = await readTokens();
+    deepEqual(Object.keys(tokens).sort(), ["billing", "first", "second"]);
+    for (const each of Object.values(tokens)) await cluster.waitFor("a token is not accepted", () => register(each));
   });
 
   it("are revoked when their application is removed", async () => {

@@ -70,7 +70,7 @@ describe("contents on existing servers", function () {
   it("are written through an agent, using an application's own token for its folder", async () => {
     fakeAgentKubectl(directory, cluster.api("agent-1").address);
 
-    // The fake provider does not run the token Job, so Consul denies the write until this test creates the token.
+    // An update applies no tokens under the fake provider, so Consul denies the write until this test creates the token.
     const text = await project.expectFailure(up);
     equal(await readKey("config/limit"), "5");
     match(text, /kv\/config\/orders\/currency: 403/);

@@ -49,7 +49,7 @@ describe("contents with the real engine", function () {
       await project.expectSuccess(formatStackInit(name));
     }
 
-    /** Does the work of the token Job, which the fake Kubernetes provider does not run. */
+    /** An update applies no tokens under the fake Kubernetes provider. */
     async function createAppToken(stack = "one"): Promise<void> {
       const state = parseState(await project.expectSuccess(`pulumi stack export --show-secrets -s ${stack}`));
       const password = state.find(({ urn }) => urn.endsWith("::consul-access-orders-1"))?.outputs?.result;

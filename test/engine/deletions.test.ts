@@ -90,7 +90,7 @@ describe("changing a setting of the stack that `init` writes", function () {
 
     const deleted = await deploy({ springDiscovery: "http-check", "apps.0.tokenGeneration": 2 });
 
-    deepEqual(deleted, ["Job consul-access-job", "Job consul-access-revoke-job", "Secret consul-access-secrets"]);
+    deepEqual(deleted, []);
     const after = await readData();
     notDeepEqual(after.configMap, before.configMap);
     notDeepEqual(after.secret, before.secret);

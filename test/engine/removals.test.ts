@@ -1,4 +1,4 @@
-// The engine, Consul and the API server are real. The providers are fakes, so the fixture runs the tokens' Job.
+// The engine, Consul and the API server are real. The providers are fakes, so the fixture applies the tokens.
 import { CoreV1Api } from "@kubernetes/client-node";
 import { deepEqual, doesNotMatch, equal, match, notEqual } from "assert/strict";
 import { execFile } from "child_process";
@@ -150,7 +150,7 @@ describe("removals and renames in an agent stack", function () {
     match(await project.expectFailure(project.destroy), /protected/);
     deepEqual(await exportResources(project), before);
 
-    // An update that does not run the Job. The engine may fail it, because a skipped resource loses a dependency.
+    // An update that does not apply the tokens. The engine may fail it, because a skipped resource loses a dependency.
     configure(empty);
     await project.run(`${project.up} --target '**::consul-owned-objects'`);
     const protectedResources = (await exportResources(project)).filter(({ protect }) => protect);

@@ -12,7 +12,7 @@ import { useCluster } from "../support/local/cluster";
 import { startCli } from "../support/local/local-project";
 import { isTokenValid } from "../support/local/tokens";
 import { describeNamespace, useGuardedStack } from "./kubernetes-guards/stack";
-import { runJob } from "./removals/pair";
+import { applyTokens } from "./removals/pair";
 
 const apps = [
   { name: "shop", namespace: "shop", preset: "spring", services: ["shop-*"] },
@@ -74,14 +74,14 @@ describe("a stack with several teams", function () {
   /** Every token that the state has had, by a name such as `shop-1`. */
   const tokens = new Map<string, string>();
 
-  /** Runs the stack's Job against Consul. @returns the names of the tokens that Consul then accepts */
+  /** Applies the stack's tokens to Consul. @returns the names of the tokens that Consul then accepts */
   async function listValidTokens(): Promise<string[]> {
     const state = parseState(await stack.project.expectSuccess("pulumi stack export --show-secrets 2>/dev/null"));
     for (const resource of state) {
       const name = /^consul-access-(\w+-\d+)$/.exec(getName(resource))?.[1];
       if (name !== undefined) tokens.set(name, formatTokenUuid(String(resource.outputs?.result)));
     }
-    await runJob(state, consul);
+    await applyTokens(state, consul);
 
     const valid: string[] = [];
     for (const [name, token] of tokens) {

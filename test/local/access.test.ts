@@ -60,7 +60,7 @@ describe("ACL tokens on a real cluster", function () {
     await cluster.api("server-1").put("kv/config/billing/db", "billing-db");
   });
 
-  /** Runs acl.sh the way the Job for application tokens does. */
+  /** Runs acl.sh with the owner label of application tokens. */
   const applyGrants = (grants: readonly Grant[], stackName = prod, deadline = 60) =>
     runAclScript(buildGrantObjects(stackName, grants), { ACL_OWNER: getGrantOwner(stackName) }, deadline);
 

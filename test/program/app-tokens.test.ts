@@ -6,6 +6,7 @@ import { deriveAccessorId } from "../../lib/consul/acl/objects";
 import { getGrantOwner } from "../../lib/consul/acl/applications";
 import { appAccess, consulOutputs } from "../../stacks/outputs";
 import { disableFeatures } from "../support/program/edit";
+import { listValidAccessorIds } from "../support/program/resources";
 
 type Tokens = Readonly<Record<string, string>>;
 
@@ -36,7 +37,7 @@ describe("applications outside Kubernetes", () => {
     match(token, /^[0-9a-f-]{36}$/);
 
     const { inputs, secretInputs, options } = findGrants(run) ?? {};
-    deepEqual(secretInputs, []);
+    deepEqual(secretInputs, ["tokenDigest"]);
     deepEqual(options?.hooks, { BeforeCreate: ["consul-access-grants"], BeforeUpdate: ["consul-access-grants"] });
     equal(options.protect, true);
 
@@ -60,9 +61,8 @@ describe("applications outside Kubernetes", () => {
   it("keep the old token valid after a rotation until it is revoked, and can all be removed", async () => {
     const getAccessorIds = async (app: object) => {
       const run = await runWithApps([app]);
-      const grants = findGrants(run)?.inputs.grants as { AccessorID?: string }[];
       const current = deriveAccessorId((run.outputs.appTokens?.value as Tokens).billing ?? "");
-      return { current, valid: grants.flatMap(({ AccessorID }) => AccessorID ?? []) };
+      return { current, valid: listValidAccessorIds(run) };
     };
 
     const initial = await getAccessorIds(billing);
@@ -77,11 +77,11 @@ describe("applications outside Kubernetes", () => {
     deepEqual([emptyGrants?.inputs.grants, emptyGrants?.options.protect], [[], false]);
   });
 
-  it("get their tokens from the same Job as Kubernetes applications if there is a cluster", async () => {
+  it("get their tokens from the same hook as Kubernetes applications if there is a cluster", async () => {
     const run = await runWithApps([billing, orders], "prod");
 
     deepEqual(Object.keys(run.outputs.appTokens?.value as Tokens), ["billing"]);
-    equal(findGrants(run), undefined);
+    equal(listValidAccessorIds(run).length, 2);
     const names = run.resources.map(({ name }) => name);
     deepEqual([names.includes("consul-access-orders"), names.includes("consul-access-billing")], [true, false]);
   });

@@ -9,6 +9,8 @@ import { findViolations, readStackSettings } from "../../policy/rules";
 import { loadSettings } from "../../settings/load";
 import { collectWarnings } from "../../settings/warnings";
 import { editConfigBlock } from "../support/program/edit";
+import { deriveAccessorId } from "../../lib/consul/acl/objects";
+import { listValidAccessorIds } from "../support/program/resources";
 
 function enableController(config: Record<string, string>): void {
   editConfigBlock(config, "agents", (agents) => (agents.controller = { enabled: true }));
@@ -98,14 +100,14 @@ describe("the controller's token, when the agents' token is rotated", () => {
     );
   }
 
-  /** The Job revokes each of the stack's tokens that its files do not declare. */
+  /** An update revokes each of the stack's tokens that it does not declare. */
   function expectRotation(before: FixtureRun, after: FixtureRun): void {
     const { token: oldToken = "" } = decodeSecret(before, "consul-controller-secrets");
     const { token: newToken = "" } = decodeSecret(after, "consul-controller-secrets");
-    const declared = Object.values(decodeSecret(after, "consul-access-secrets")).join();
+    const isDeclared = (token: string) => listValidAccessorIds(after).includes(deriveAccessorId(token));
 
     notEqual(newToken, oldToken);
-    deepEqual({ old: declared.includes(oldToken), new: declared.includes(newToken) }, { old: false, new: true });
+    deepEqual({ old: isDeclared(oldToken), new: isDeclared(newToken) }, { old: false, new: true });
   }
 
   it("is replaced and revoked in one stack", async () => {

@@ -7,10 +7,17 @@ import { programDir } from "../../cli/project/paths";
 import { runFixture } from "../../cli/offline/fixtures";
 import { ProgramRun } from "../../cli/offline/run-program";
 import type { AppAccess } from "../../components/kubernetes/apps/app-access";
+import { deriveAccessorId } from "../../lib/consul/acl/objects";
 import { buildControllerRules } from "../../lib/controller/rules";
 import { listFollowedNamespaces } from "../../settings/controller";
 import { editConfigBlock } from "../support/program/edit";
-import { findResource, getResource, listResources, readSecretData } from "../support/program/resources";
+import {
+  findResource,
+  getResource,
+  listResources,
+  listValidAccessorIds,
+  readSecretData,
+} from "../support/program/resources";
 
 const apps = [
   { name: "orders", namespace: "shop", preset: "spring", drainSeconds: 20 },
@@ -66,27 +73,15 @@ describe("consul:agents.controller", () => {
     assert.equal(findResource(await runWith(true, { apps: apps.slice(1) }), "consul-controller"), undefined);
   });
 
-  it("gets a new token with the agents, and the Job revokes the old one", async () => {
+  it("gets a new token with the agents, and revokes the old one once its pods have been replaced", async () => {
     const rotated = await runWith(true, { tokens: { agentGeneration: 2 } });
-    const declared = JSON.stringify(readSecretData(rotated, "consul-access-secrets"));
+    const isDeclared = (run: ProgramRun) =>
+      listValidAccessorIds(rotated).includes(deriveAccessorId(readToken(run) ?? ""));
+    assert.deepEqual({ old: isDeclared(on), current: isDeclared(rotated) }, { old: false, current: true });
 
-    assert.deepEqual(
-      { old: declared.includes(readToken(on) ?? ""), current: declared.includes(readToken(rotated) ?? "") },
-      { old: false, current: true },
-    );
-  });
-
-  it("keeps its old token until its pods have been replaced", () => {
-    const describeJob = (name: string) => {
-      const { inputs, options } = getResource(on, name);
-      return {
-        keepsOldToken: JSON.stringify(inputs).includes('"ACL_KEEP","value":"consul-controller"'),
-        waitsForPods: options.dependsOn.some((urn) => urn.endsWith("Deployment::consul-controller")),
-      };
-    };
-
-    assert.deepEqual(describeJob("consul-access-job"), { keepsOldToken: true, waitsForPods: false });
-    assert.deepEqual(describeJob("consul-access-revoke-job"), { keepsOldToken: false, waitsForPods: true });
+    const { inputs, options } = getResource(rotated, "consul-access-grants-revoke");
+    assert.notDeepEqual(inputs, getResource(on, "consul-access-grants-revoke").inputs);
+    assert.ok(options.dependsOn.some((urn) => urn.endsWith("Deployment::consul-controller")));
   });
 
   it("can write the services of its namespaces, and never a reserved one", () => {

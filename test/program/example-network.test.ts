@@ -199,7 +199,7 @@ describe("the network and ACK cluster example", () => {
       exported["consul:cluster"] && Object.values(exported["consul:cluster"])[0],
     );
 
-    // The ACL Job runs on the Kubernetes nodes and must reach the servers' API.
+    // Prometheus runs on the Kubernetes nodes and must reach the servers' API.
     const { api, nodes } = servers.servers.allowedCidrs;
     for (const cidr of nodes) ok(containsCidr(api[0] ?? "", cidr), cidr);
   });

@@ -6,7 +6,7 @@ import { preview } from "../../cli/commands/preview/preview";
 import { FixtureProviders, FixtureRun, prodServersOutputs, runFixture } from "../../cli/offline/fixtures";
 import { programDir } from "../../cli/project/paths";
 import { deriveAccessorId } from "../../lib/consul/acl/objects";
-import { getResource, listResources, readSecretData } from "../support/program/resources";
+import { getResource, listValidAccessorIds, readSecretData } from "../support/program/resources";
 import { addRequiredSettings } from "../support/program/edit";
 import { useTempDir } from "../support/runner/temp-dir";
 
@@ -24,7 +24,9 @@ function runWithExistingServers(servers: Tree = {}, overrides: Tree = {}) {
     exportSecrets: true,
     ...overrides,
   };
-  const entries = Object.entries(settings).map(([key, value]) => [`consul:${key}`, JSON.stringify(value)] as const);
+  const entries = Object.entries<unknown>(settings)
+    .filter(([, value]) => value !== undefined)
+    .map(([key, value]) => [`consul:${key}`, JSON.stringify(value)] as const);
   const config = { "consul:environment": "prod", "consul:datacenter": "aly-consul", ...Object.fromEntries(entries) };
 
   return runFixture("existing", addRequiredSettings, new FixtureProviders(prodServersOutputs), config);
@@ -90,27 +92,26 @@ describe("a stack with existing servers", () => {
     notDeepEqual(getAgentFiles(after), getAgentFiles(before));
   });
 
-  it("creates the agent token with the management token before any agent starts", async () => {
-    const run = await runWithExistingServers({ managementToken: "the_one_ring", caCertificate });
+  it("creates the agent token with the management token, and refuses a destroy until it is revoked", async () => {
+    const servers = { managementToken: "the_one_ring", caCertificate };
+    const describeRun = (run: FixtureRun) => ({
+      valid: listValidAccessorIds(run, "consul-agents-access-grants"),
+      refusesDestroy: getResource(run, "consul-tokens-to-revoke-first").options.protect,
+    });
 
-    const { agentToken } = run.outputs;
-    const files = readSecretData(run, "consul-agents-access-secrets");
-    ok(`token.${deriveAccessorId(String(agentToken?.value))}.json` in files, Object.keys(files).join());
-    equal(files["management-token"], "the_one_ring");
+    const run = await runWithExistingServers(servers);
+    const accessorId = deriveAccessorId(String(run.outputs.agentToken?.value));
+    deepEqual(describeRun(run), { valid: [accessorId], refusesDestroy: true });
 
-    const job = listResources(run, "Job").find(({ name }) => name.startsWith("consul-agents-access"));
-    const dependsOn = listResources(run, "DaemonSet")[0]?.options.dependsOn ?? [];
-    ok(job);
-    ok(dependsOn.includes(job.urn), dependsOn.join());
+    const emptied = await runWithExistingServers(servers, { agents: undefined });
+    deepEqual(describeRun(emptied), { valid: [], refusesDestroy: false });
   });
 
-  it("creates application tokens in a separate Job that does not touch the agent token", async () => {
+  it("creates application tokens under another owner, so that they do not revoke the agent token", async () => {
     const apps = [{ name: "orders", namespace: "shop", services: ["orders"] }];
     const run = await runWithExistingServers({ managementToken: "the_one_ring" }, { apps });
 
-    const getAclOwner = (job: string) =>
-      /"name":"ACL_OWNER","value":"([^"]+)"/.exec(JSON.stringify(getInputs(run, job)))?.[1];
-    const owners = [getAclOwner("consul-agents-access-job"), getAclOwner("consul-access-job")];
+    const owners = ["consul-agents-access-grants", "consul-access-grants"].map((name) => getInputs(run, name).owner);
     equal(new Set(owners).size, 2, owners.join());
 
     const accounts = ["consul-agents-access-account", "consul-access-account"].map(

@@ -1,4 +1,4 @@
-import { deepEqual, equal, notEqual, ok, rejects } from "assert/strict";
+import { deepEqual, equal, match, notDeepEqual, ok, rejects } from "assert/strict";
 import { readFileSync } from "fs";
 import { join } from "path";
 import { parse } from "yaml";
@@ -11,7 +11,15 @@ import { deriveAccessorId } from "../../lib/consul/acl/objects";
 import { getGrantOwner } from "../../lib/consul/acl/applications";
 import { decompressUserData } from "../../lib/instance/boothook";
 import { disableFeatures, editConfigBlock } from "../support/program/edit";
-import { decodeBase64, findResource, getResource, listResources, readSecretData } from "../support/program/resources";
+import {
+  decodeBase64,
+  findResource,
+  getResource,
+  listGrants,
+  listResources,
+  listValidAccessorIds,
+  readSecretData,
+} from "../support/program/resources";
 
 type Tree = Readonly<Record<string, unknown>>;
 
@@ -41,34 +49,25 @@ describe("applications", () => {
     deepEqual(listHttpsSources(run), ["10.16.250.0/24"]);
   });
 
-  it("can all be removed in prod, which lifts protection but keeps the Job that revokes their access", async () => {
+  it("can all be removed in prod, which lifts protection but keeps the resource that revokes their access", async () => {
     const apiServer = "https://10.16.0.10:6443";
-    const accounts = ["consul-access-account", "consul-login-reviewer"];
-    const getProtection = (run: ProgramRun) => accounts.map((name) => getResource(run, name).options.protect);
+    const isProtected = (run: ProgramRun) => getResource(run, "consul-login-reviewer").options.protect;
 
     const populated = await runWith({ apps: [orders], logins: { apiServer, namespaces: [{ namespace: "web" }] } });
-    deepEqual(getProtection(populated), [true, true]);
+    equal(isProtected(populated), true);
 
     const empty = await runWith({ apps: [], logins: { apiServer, namespaces: [] } });
-    deepEqual(getProtection(empty), [false, false]);
-    ok(getResource(empty, "consul-access-job"));
+    deepEqual({ isProtected: isProtected(empty), grants: listGrants(empty) }, { isProtected: false, grants: [] });
+    equal(findResource(empty, "consul-access-orders"), undefined);
   });
 
-  it("cannot use a name that would collide with the Job's Secret", async () => {
-    await rejects(
-      runWith({ apps: [{ ...orders, name: "secrets" }] }),
-      /consul:apps\[0\]\.name: "secrets" - must not be "secrets"/,
-    );
-  });
-
-  it("each get a token in a Secret in their namespace, created after the Job", async () => {
+  it("each get a token in a Secret in their namespace", async () => {
     const run = await runWith({ apps: [orders, billing] });
 
     for (const { name, namespace } of [orders, billing]) {
       const secret = getResource(run, `consul-access-${name}`);
       deepEqual(getMetadata(secret).namespace, namespace);
       deepEqual(secret.secretInputs, ["data"]);
-      ok(secret.options.dependsOn.some((urn) => urn.endsWith("::consul-access-job")));
 
       const token = {
         namespace,
@@ -81,40 +80,41 @@ describe("applications", () => {
     equal(run.outputs.apps?.secret, false);
   });
 
-  it("are created by a Job that gets exactly the desired ACL objects and the management token as files", async () => {
-    const run = await runWith({ apps: [orders, billing], exportSecrets: true });
+  it("are applied as exactly the desired ACL objects, which the state records without secrets", async () => {
+    const logins = { apiServer: "https://10.16.0.10:6443", namespaces: [{ namespace: "web", services: ["web"] }] };
+    const run = await runWith({ apps: [orders, billing], logins, exportSecrets: true });
 
-    const files = readSecretData(run, "consul-access-secrets");
     const id = getGrantOwner({ project: "consul", stack: "prod" }).replace("consul-alicloud:apps:", "");
     const tokens = ["orders", "billing"].map((name) => readSecretData(run, `consul-access-${name}`).token ?? "");
+    deepEqual(listValidAccessorIds(run), tokens.map(deriveAccessorId));
     deepEqual(
-      Object.keys(files).sort(),
-      [
-        "management-token",
-        `policy.app_${id}_billing.json`,
-        `policy.app_${id}_orders.json`,
-        ...tokens.map((token) => `token.${deriveAccessorId(token)}.json`),
-      ].sort(),
+      listGrants(run).flatMap(({ Name }) => Name ?? []),
+      [`app_${id}_orders`, `app_${id}_billing`, `login_${id}_web`, `kubernetes-${id}`],
     );
-    equal(files["management-token"], run.outputs.managementToken?.value);
 
-    const job = getResource(run, "consul-access-job");
-    deepEqual(job.secretInputs, []);
-    const text = JSON.stringify(job.inputs);
-    ok(text.includes(`{"name":"ACL_OWNER","value":"consul-alicloud:apps:${id}"}`));
-    ok(text.includes("https://10.16.190.28:8501 https://10.16.190.40:8501 https://10.16.190.70:8501"));
+    const text = JSON.stringify(getResource(run, "consul-access-grants").inputs);
     for (const secret of [...tokens, String(run.outputs.managementToken?.value)]) ok(!text.includes(secret));
+    match(text, /"ServiceAccountJWT":"digest [0-9a-f]+"/);
   });
 
-  it("open the ECS servers' HTTPS port to the node networks", async () => {
-    deepEqual(listHttpsSources(await runWith({ apps: [] })).sort(), ["10.16.0.0/16", "10.16.250.0/24"]);
+  it("open the ECS servers' HTTPS port to the node networks only for scraping or the catalog sync", async () => {
+    const [operators, nodes] = ["10.16.250.0/24", "10.16.0.0/16"];
+    const logins = { apiServer: "https://10.16.0.10:6443", namespaces: [{ namespace: "web" }] };
+    const withGrpc = await runFixture("prod", (config) => {
+      disableFeatures(config);
+      config["consul:apps"] = JSON.stringify([orders]);
+      editConfigBlock(config, "servers", (servers) => (servers.grpc = true));
+    });
+
+    deepEqual(listHttpsSources(await runWith({ apps: [orders], logins, monitoring: { scrape: false } })), [operators]);
+    deepEqual(listHttpsSources(await runWith({ monitoring: {} })).sort(), [nodes, operators]);
+    deepEqual(listHttpsSources(withGrpc).sort(), [nodes, operators]);
   });
 
-  it("change the Job's name if and only if their settings change", async () => {
-    const getJobName = async (apps: unknown[]) =>
-      getMetadata(getResource(await runWith({ apps }), "consul-access-job")).name;
-    const first = await getJobName([orders]);
-    equal(await getJobName([orders]), first);
+  it("are applied again if and only if their settings change", async () => {
+    const getInputs = async (apps: unknown[]) => getResource(await runWith({ apps }), "consul-access-grants").inputs;
+    const first = await getInputs([orders]);
+    deepEqual(await getInputs([orders]), first);
 
     const variants = [
       [orders, billing],
@@ -122,47 +122,15 @@ describe("applications", () => {
       [{ ...orders, tokenGeneration: 2 }],
       [],
     ];
-    for (const apps of variants) notEqual(await getJobName(apps), first, JSON.stringify(apps));
-  });
-
-  it("keep the old token valid after a rotation until it is revoked", async () => {
-    const getTokens = async (app: object) => {
-      const run = await runWith({ apps: [app] });
-      const valid = Object.keys(readSecretData(run, "consul-access-secrets")).filter((file) =>
-        file.startsWith("token."),
-      );
-      return { valid, current: readSecretData(run, "consul-access-orders").token ?? "" };
-    };
-
-    const initial = await getTokens(orders);
-    const rotated = await getTokens({ ...orders, tokenGeneration: 2 });
-    const revoked = await getTokens({ ...orders, tokenGeneration: 2, revokeOldToken: true });
-
-    const tokenFile = (token: string) => `token.${deriveAccessorId(token)}.json`;
-    deepEqual(initial.valid, [tokenFile(initial.current)]);
-    deepEqual([...rotated.valid].sort(), [tokenFile(initial.current), tokenFile(rotated.current)].sort());
-    equal(revoked.current, rotated.current);
-    deepEqual(revoked.valid, [tokenFile(rotated.current)]);
-  });
-
-  it("are revoked by the Job when the list is emptied, and protect it in prod until then", async () => {
-    const full = await runWith({ apps: [orders] });
-    const empty = await runWith({ apps: [] });
-
-    deepEqual(Object.keys(readSecretData(empty, "consul-access-secrets")), ["management-token"]);
-    equal(findResource(empty, "consul-access-orders"), undefined);
-    equal(getResource(full, "consul-access-account").options.protect, true);
-    equal(getResource(empty, "consul-access-account").options.protect, false);
+    for (const apps of variants) notDeepEqual(await getInputs(apps), first, JSON.stringify(apps));
   });
 
   it("have a different ACL owner in an agents-only stack than in the servers stack", async () => {
     const run = await runWith({ apps: [orders] }, "prod-agents");
 
-    const text = JSON.stringify(getResource(run, "consul-access-job").inputs);
-    ok(text.includes(`"value":"${getGrantOwner({ project: "consul", stack: "prod-agents" })}"`));
-    ok(!text.includes(getGrantOwner({ project: "consul", stack: "prod" })));
-    ok(text.includes("https://10.18.190.28:8501"));
-    ok("management-token" in readSecretData(run, "consul-access-secrets"));
+    const { owner, servers } = getResource(run, "consul-access-grants").inputs;
+    equal(owner, getGrantOwner({ project: "consul", stack: "prod-agents" }));
+    ok(JSON.stringify(servers).includes("https://10.18.190.28:8501"));
   });
 });
 
@@ -271,8 +239,8 @@ describe("backups", () => {
     ok(text.includes("https://consul-api.consul.svc:8501"));
 
     const id = getGrantOwner({ project: "consul", stack: "dev" }).replace("consul-alicloud:apps:", "");
-    const policy = readSecretData(run, "consul-access-secrets")[`policy.app_${id}_consul-snapshots.json`] ?? "";
-    ok(String((JSON.parse(policy) as Tree).Rules).includes('acl = "write"'));
+    const policy = listGrants(run).find(({ Name }) => Name === `app_${id}_consul-snapshots`);
+    ok(policy?.Rules?.includes('acl = "write"'));
     ok(JSON.stringify(getResource(run, "consul-snapshots-volume").inputs).includes("30Gi"));
   });
 });

@@ -98,10 +98,9 @@ describe("the ConsulCluster component", function () {
       });
 
     const { resources } = await runWithApiServer("https://10.9.8.7:6443");
-    const files = resources.find(({ name }) => name === "consul-access-secrets")?.inputs.data as Record<string, string>;
-    const [, method = ""] = Object.entries(files).find(([file]) => file.startsWith("method.")) ?? [];
+    const grants = resources.find(({ name }) => name === "consul-access-grants")?.inputs.grants;
 
-    match(Buffer.from(method, "base64").toString(), /"Host": ?"https:\/\/10\.9\.8\.7:6443"/);
+    match(JSON.stringify(grants), /"Host":"https:\/\/10\.9\.8\.7:6443"/);
     await rejects(runWithApiServer("10.9.8.7"), /logins\.apiServer: "10\.9\.8\.7" - must be the URL/);
   });
 

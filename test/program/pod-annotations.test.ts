@@ -9,7 +9,7 @@ interface Template {
   readonly spec: { readonly containers?: object };
 }
 
-/** Returns the pod templates of the DaemonSet, StatefulSet, Jobs and CronJob, by resource name. */
+/** Returns the pod templates of the DaemonSet, StatefulSet and CronJob, by resource name. */
 function findPodTemplates(resources: readonly RegisteredResource[]): Map<string, Template> {
   const found = new Map<string, Template>();
   const visit = (value: unknown, name: string): void => {
@@ -44,7 +44,7 @@ describe("pod labels and annotations", () => {
     const labeled = await runWith({ podLabels, podAnnotations });
 
     deepEqual([...labeled.templates.keys()].sort(), [...unlabeled.templates.keys()].sort());
-    ok(labeled.templates.size >= 4, [...labeled.templates.keys()].join());
+    ok(labeled.templates.size >= 3, [...labeled.templates.keys()].join());
     for (const [name, { metadata }] of unlabeled.templates) {
       const expected = { labels: { ...podLabels, ...metadata.labels }, annotations: podAnnotations };
       deepEqual(labeled.templates.get(name)?.metadata, expected, name);

@@ -1,7 +1,7 @@
-import { deepEqual, equal, ok } from "assert/strict";
+import { deepEqual, ok } from "assert/strict";
 import { toPolicyResource } from "../../cli/commands/preview/preview";
 import { environments, FixtureRun, runFixture } from "../../cli/offline/fixtures";
-import { getPath, isRecord, ResourceView, unknown } from "../../policy/resources";
+import { isRecord, ResourceView, unknown } from "../../policy/resources";
 import { findViolations, readStackSettings } from "../../policy/rules";
 import { runCommittedStack } from "../support/program/committed-run";
 import { disableFeatures, editConfigBlock } from "../support/program/edit";
@@ -144,23 +144,6 @@ describe("the policy pack and the program's features", () => {
       deepEqual(listViolations(run), []);
     });
   }
-
-  it("runs the ACL Job on the host network only if the servers are on ECS", async () => {
-    const usesHostNetwork = async (stack: string) => {
-      const { resources } = await runFixture(stack, (config) => {
-        config["consul:springDiscovery"] ??= "none";
-        set("apps", [orders])(config);
-      });
-      const jobs = resources.filter(({ name }) => name === "consul-access-job");
-      equal(jobs.length, 1);
-      return getPath(jobs[0]?.inputs, "spec", "template", "spec", "hostNetwork");
-    };
-
-    deepEqual(
-      [await usesHostNetwork("prod"), await usesHostNetwork("prod-agents"), await usesHostNetwork("dev")],
-      [true, true, undefined],
-    );
-  });
 });
 
 /** Lists the path of every nested value, parents first. */

@@ -29,8 +29,8 @@ function findPodSpec(value: unknown): { imagePullSecrets?: unknown } | undefined
 
 describe("consul:registryCredentials", () => {
   for (const [stack, name, kinds] of [
-    ["dev", "consul-registry", ["CronJob", "DaemonSet", "Job", "StatefulSet"]],
-    ["prod-agents", "consul-agent-registry", ["DaemonSet", "Job"]],
+    ["dev", "consul-registry", ["CronJob", "DaemonSet", "StatefulSet"]],
+    ["prod-agents", "consul-agent-registry", ["DaemonSet"]],
   ] as const) {
     it(`creates a Secret that every pod of ${stack} waits for and uses`, async () => {
       const { resources, secret, auths, workloads } = await run(stack, login, { "consul:imagePullSecrets": '["own"]' });

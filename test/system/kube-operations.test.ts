@@ -59,7 +59,7 @@ describe("apps, backups and monitoring on a real API server", function () {
     });
   });
 
-  it("applies alongside agents of servers on ECS, and completes the token Job", async () => {
+  it("applies alongside agents of servers on ECS", async () => {
     const manifests = await renderObjects("prod", {
       apps: [{ name: "orders", namespace: "shop", services: ["orders"] }],
       backups: {},
@@ -72,15 +72,6 @@ describe("apps, backups and monitoring on a real API server", function () {
       warnings.filter((warning) => !warning.includes("Endpoints is deprecated")),
       [],
     );
-
-    const jobs = kube.kubeconfig.makeApiClient(k8s.BatchV1Api);
-    await kube.waitFor("the Job is complete", async () => {
-      const { items } = await jobs.listNamespacedJob({ namespace: "consul" });
-      deepEqual(
-        items.map(({ status }) => status?.succeeded),
-        [1],
-      );
-    });
 
     const before = await kube.readWithoutStatus(manifests);
     await kube.apply(manifests);

@@ -30,7 +30,6 @@ function parseDeleteCommand(command: string) {
 }
 
 const apiVersions: Readonly<Record<string, string>> = {
-  job: "batch/v1 Job",
   pvc: "v1 PersistentVolumeClaim",
   pod: "v1 Pod",
   daemonset: "apps/v1 DaemonSet",
@@ -144,12 +143,6 @@ describe("documented kubectl delete commands on a real API server", function () 
     await kube.waitFor("one pod is deleted and not replaced", async () => {
       deepEqual((await listPodNames()).sort(), before.filter((name) => name !== first).sort());
     });
-  });
-
-  it("deletes only the app token Job", async () => {
-    const deleted = await runDelete(kubectlDeletes.tokenJob);
-    equal(deleted.length, 1);
-    ok(deleted[0]?.startsWith("consul-access-job"), deleted[0]);
   });
 
   it("deletes the servers and their claims, and keeps the claim with the snapshots", async () => {

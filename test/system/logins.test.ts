@@ -1,7 +1,7 @@
 import * as k8s from "@kubernetes/client-node";
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { ChildProcess, execFile, spawn } from "child_process";
-import { mkdirSync, mkdtempSync, readFileSync, statSync, writeFileSync } from "fs";
+import { mkdirSync, readFileSync, statSync, writeFileSync } from "fs";
 import { stat } from "fs/promises";
 import { delimiter, dirname, join } from "path";
 import { promisify } from "util";
@@ -12,15 +12,15 @@ import { RegisteredResource } from "../../cli/offline/resource-recorder";
 import { programDir } from "../../cli/project/paths";
 import { getAuthMethodName } from "../../lib/consul/acl/logins";
 import { supportsPolicyBinding } from "../../lib/consul/versions/releases";
-import { readApiScript } from "../../lib/consul/scripts";
 import { useCleanups } from "../support/runner/cleanup";
 import { testedVersion } from "../support/runner/consul-binary";
 import { disableFeatures } from "../support/program/edit";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
 import { isKubernetesObject, Manifest } from "../support/system/kube-objects";
 import { TestCluster } from "../support/local/cluster";
+import { applyRecordedGrants } from "../support/local/recorded-grants";
 
-// End-to-end test of consul:logins. The program's objects go to a real API server, the Job's script runs against a real
+// End-to-end test of consul:logins. The program's objects go to a real API server, its ACL objects go to a real
 // Consul cluster, and the API server reviews real service account tokens.
 
 const method = getAuthMethodName({ project: "consul", stack: "prod" });
@@ -78,31 +78,12 @@ describe("login with a service account token", function () {
     return (await runFixture("prod", change, new ReviewerTokenProviders(data))).resources;
   }
 
-  /** Runs the Job's script with the Job's files and environment. @returns its stdout */
-  async function runAclJob(namespaces: readonly object[]): Promise<string> {
+  async function applyLogins(namespaces: readonly object[]): Promise<void> {
     const resources = await renderResources(namespaces);
-    const secret = resources.find(({ name }) => name === "consul-access-secrets");
-    const objects = mkdtempSync(join(directory, "objects-"));
-    for (const [name, value] of Object.entries((secret?.inputs as { data: Record<string, string> }).data)) {
-      writeFileSync(join(objects, name), Buffer.from(value, "base64"), { mode: 0o600 });
-    }
+    const inputs = resources.find(({ name }) => name === "consul-access-grants")?.inputs ?? {};
+    const jwt = Buffer.from(data.token ?? "", "base64").toString();
 
-    const job = resources.find(({ name }) => name === "consul-access-job");
-    const owner = /"name":"ACL_OWNER","value":"([^"]*)"/.exec(JSON.stringify(job?.inputs))?.[1];
-    const script = join(directory, "acl.sh");
-    writeFileSync(script, readApiScript("host/shared/acl.sh"));
-
-    const { stdout } = await promisify(execFile)("sh", [script, objects], {
-      env: {
-        PATH: process.env.PATH,
-        CONSUL_HTTP_ADDR: cluster.api("server-1").address,
-        CONSUL_HTTP_TOKEN_FILE: cluster.tokenFile,
-        ACL_OWNER: owner,
-        ACL_DEADLINE: "60",
-      },
-    });
-
-    return stdout;
+    await applyRecordedGrants(cluster, inputs, [], ({ content }) => content.replace(/"digest \w+"/, `"${jwt}"`));
   }
 
   const buildServiceAccount = (
@@ -232,8 +213,8 @@ describe("login with a service account token", function () {
   });
 
   it("grants a new service account its own service name and its namespace's keys without another update", async () => {
-    equal(await runAclJob([orders, billing, reports]), "consul-acl: policies and tokens are in place\n");
-    equal(await runAclJob([orders, billing, reports]), "consul-acl: policies and tokens are in place\n");
+    await applyLogins([orders, billing, reports]);
+    await applyLogins([orders, billing, reports]);
     equal(
       (await cluster.api("server-1").get<unknown[]>("acl/binding-rules")).length,
       5,
@@ -338,10 +319,7 @@ describe("login with a service account token", function () {
       await loginAndGetSecret("shop", "orders"),
     ];
 
-    match(
-      await runAclJob([orders, { ...billing, serviceAccounts: ["billing"] }, reports]),
-      /revoked policy logins of pay\/ledger/,
-    );
+    await applyLogins([orders, { ...billing, serviceAccounts: ["billing"] }, reports]);
 
     await cluster.waitFor("the token still works", () =>
       assertDenied(cluster.api("server-1", revoked).get("kv/config/pay/db")),
@@ -354,9 +332,9 @@ describe("login with a service account token", function () {
   it("applies changed permissions to existing tokens", async () => {
     const api = await createClientAs("shop", "orders");
     await assertDenied(api.get("kv/config/pay/db"));
-    await runAclJob([{ ...orders, kv: { read: ["config/"] } }, billing, reports]);
+    await applyLogins([{ ...orders, kv: { read: ["config/"] } }, billing, reports]);
     await cluster.waitFor("the new permission is not in effect", () => api.get("kv/config/pay/db"));
-    await runAclJob([orders, billing, reports]);
+    await applyLogins([orders, billing, reports]);
   });
 
   it("runs the unmodified example: login before the app starts, registration, deregistration and logout", async () => {
@@ -436,8 +414,7 @@ describe("login with a service account token", function () {
 
   it("removes all login ACL objects and tokens when logins are disabled, but keeps app tokens", async () => {
     const secret = await loginAndGetSecret("shop", "orders");
-    const output = await runAclJob([]);
-    match(output, /revoked method logins, stack prod, project consul/);
+    await applyLogins([]);
 
     await cluster.waitFor("the token still works", () =>
       assertDenied(cluster.api("server-1", secret).get("kv/config/shop/db")),

@@ -442,20 +442,8 @@ describe("client agent manifests on a real API server", function () {
         await renderStack("dev", allFeatures),
       );
       assert.equal(agentResult, agentViolations);
-      assert.deepEqual(listKinds(others), ["CronJob", "Job", "StatefulSet"]);
+      assert.deepEqual(listKinds(others), ["CronJob", "StatefulSet"]);
       assert.deepEqual(new Set(Object.values(others)), new Set(["restricted"]), JSON.stringify(others));
-    });
-
-    it("violates baseline only with hostNetwork for Jobs if the servers run on ECS", async () => {
-      const { "DaemonSet consul-agent": agentResult, ...others } = await findStrictestLevels(
-        await renderStack("prod", allFeatures),
-      );
-
-      assert.equal(agentResult, agentViolations);
-      assert.deepEqual(listKinds(others), ["Job"]);
-
-      const violation = "host namespaces (hostNetwork=true)";
-      assert.deepEqual(new Set(Object.values(others)), new Set([violation]), JSON.stringify(others));
     });
 
     const listKinds = (found: Record<string, string>) =>

@@ -46,7 +46,7 @@ function checkNodes(addresses: readonly string[], { servers }: ServersStack, set
   );
 }
 
-/** The token Job can run on any node. A server stack that has such a Job itself opens the API to all nodes. */
+/** Prometheus can run on any node. A server stack that configures scraping itself opens the API to all nodes. */
 function checkApi(addresses: readonly string[], stack: ServersStack, settings: PlainSettings): Finding[] {
   if (!callsApiFromNodes(settings) || callsApiFromNodes(stack.settings)) return [];
 

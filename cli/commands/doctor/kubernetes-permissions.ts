@@ -1,6 +1,9 @@
 import { admissionGroup } from "../../../lib/apps/injection";
 import { groupBy, mapConcurrently } from "../../../lib/util/collections";
 import { KubernetesApi } from "../../../lib/kubernetes/api";
+import { canForwardAcl } from "../../../settings/api-access";
+import { connectsThroughAgents } from "../../../settings/contents";
+import { createsAgentToken } from "../../../settings/existing-servers";
 import { fail, Finding, ok } from "../../report/finding";
 import { discoverKinds, KubernetesContext, unique } from "./kubernetes-context";
 import { PlannedObject, RoleRule } from "./kubernetes-objects";
@@ -22,7 +25,11 @@ const ownerVerbs = ["get", "create", "patch", "delete"];
 export async function checkPermissions({ api, objects, settings }: KubernetesContext): Promise<Finding[]> {
   if (await isAllowed(api, { verb: "*", group: "*", resource: "*" })) return [ok("this identity is a cluster admin")];
 
-  const required = [...(await listRequiredPermissions(api, objects)), ...listInjectionPermissions(settings)];
+  const required = removeDuplicates([
+    ...(await listRequiredPermissions(api, objects)),
+    ...listInjectionPermissions(settings),
+    ...listTokenPermissions(settings),
+  ]);
   const allowed = await mapConcurrently(required, 8, (permission) => isAllowed(api, permission));
   const missing = required.filter((_, i) => !allowed[i]);
   if (objects.some(({ kind }) => kind === "ClusterRoleBinding")) missing.push(...(await checkDelegation(api)));
@@ -66,6 +73,10 @@ async function listRequiredPermissions(api: KubernetesApi, objects: readonly Pla
       permissions.push(...listPermissionsFor(object, group, resource));
     }
   }
+  return permissions;
+}
+
+function removeDuplicates(permissions: readonly Permission[]): Permission[] {
   return unique(permissions.map((permission) => JSON.stringify(permission))).map(
     (key) => JSON.parse(key) as Permission,
   );
@@ -80,6 +91,26 @@ function listInjectionPermissions({ agents }: KubernetesContext["settings"]): Pe
     .flatMap((resource) => ownerVerbs.map((verb) => ({ verb, group: admissionGroup, resource })));
 }
 
+/** A stack that does not manage its servers applies tokens through a pod (lib/kubernetes/consul-routes.ts). */
+function listTokenPermissions(settings: KubernetesContext["settings"]): Permission[] {
+  const { servers, cluster, apps, logins, monitoring } = settings;
+  if (!connectsThroughAgents(settings)) return [];
+
+  const existing = servers?.platform === "existing" ? servers : undefined;
+  if (existing !== undefined && existing.managementToken === undefined) return [];
+
+  const hasTokens = apps !== undefined || logins !== undefined || monitoring?.scrape === true;
+  const needsJob = (existing !== undefined && createsAgentToken(existing)) || (hasTokens && !canForwardAcl(settings));
+  if (!hasTokens && !needsJob) return [];
+
+  const namespace = cluster?.namespace;
+  return [
+    { verb: "list", group: "", resource: "pods", namespace },
+    ...["get", "create"].map((verb) => ({ verb, group: "", resource: "pods", namespace, subresource: "exec" })),
+    ...(needsJob ? ["create", "delete"] : []).map((verb) => ({ verb, group: "batch", resource: "jobs", namespace })),
+  ];
+}
+
 function listPermissionsFor(object: PlannedObject, group: string, resource: string): Permission[] {
   const { kind, namespace, name, isPatch } = object;
   const allow = (verbs: readonly string[], group: string, resource: string, extra: Partial<Permission> = {}) =>
@@ -89,7 +120,7 @@ function listPermissionsFor(object: PlannedObject, group: string, resource: stri
   const permissions = allow(ownerVerbs, group, resource);
 
   // The provider waits for these, and the program rolls out agents and servers itself.
-  const isAwaited = ["Deployment", "StatefulSet", "Job"].includes(kind);
+  const isAwaited = ["Deployment", "StatefulSet"].includes(kind);
   if (isAwaited || kind === "DaemonSet") permissions.push(...allow(["list", "watch"], "", "pods"));
   if (isAwaited) permissions.push(...allow(["list", "watch"], group, resource));
   if (kind === "Deployment") {

@@ -99,7 +99,7 @@ export function buildAgentStackReport(
   const { clusterId, vpcId, nodeCidrs, podCidrs, nodeSecurityGroupId } = network;
   const listMissing = (key: "nodes" | "api"): string[] =>
     nodeCidrs.filter((cidr) => !isCovered(cidr, joined.servers?.allowedCidrs?.[key] ?? []));
-  const missingCidrs = { nodes: listMissing("nodes"), api: listMissing("api") };
+  const missingCidrs = { nodes: listMissing("nodes"), api: isScraped(config) ? listMissing("api") : [] };
   const admitsNodes = missingCidrs.nodes.length === 0 && missingCidrs.api.length === 0;
 
   const placement = { region, network, servers: [] };
@@ -112,6 +112,12 @@ export function buildAgentStackReport(
   ];
   const cluster = { region, clusterId, vpcId, nodeCidrs, podCidrs, nodeSecurityGroupId };
   return { ok: true, stacks: files, serversStack, ...cluster, missingCidrs, warnings, next };
+}
+
+/** Prometheus is the only pod that calls the servers' API. */
+function isScraped({ values }: AgentConfig): boolean {
+  const monitoring = values["consul:monitoring"] as { scrape?: unknown } | undefined;
+  return monitoring !== undefined && monitoring.scrape !== false;
 }
 
 export function formatAgentStackReport(report: AgentStackReport): string {

@@ -28,7 +28,7 @@ export function renderStackFile(plan: Plan, role: NewStack["role"], serversStack
     `consul:environment: ${plan.environment}`,
     `consul:version: ${recommendedVersion}`,
     hasServers ? `consul:datacenter: ${quote(plan.datacenter)}` : `consul:serversStack: ${quote(serversStack)}`,
-    ...(hasServers ? ["consul:servers:", ...indent(renderServers(plan, role))] : []),
+    ...(hasServers ? ["consul:servers:", ...indent(renderServers(plan))] : []),
     ...(hasAgents ? renderAgents(plan) : []),
     ...(hasServers ? renderBackups(plan) : []),
     ...(plan.environment === "dev" ? [] : renderMaintenance(plan)),
@@ -38,7 +38,7 @@ export function renderStackFile(plan: Plan, role: NewStack["role"], serversStack
   return `${[formatSchemaComment(), header, "config:", ...indent(config)].join("\n")}\n`;
 }
 
-function renderServers({ network, hardware, servers }: Plan, role: NewStack["role"]): string[] {
+function renderServers({ network, hardware, servers }: Plan): string[] {
   const { vpcId, nodeCidrs, podCidrs, nodeSecurityGroupId } = network;
   const { imageId, instanceType, diskCategory } = hardware;
 
@@ -61,10 +61,6 @@ function renderServers({ network, hardware, servers }: Plan, role: NewStack["rol
   );
   if (podCidrs.length > 0) {
     lines.push(`  # For Prometheus to scrape the servers, add the pods to \`api\`: ${quoteList(podCidrs)}`);
-  }
-  // A single stack opens the API to the nodes by itself, once it has a Job that needs it.
-  if (role === "servers") {
-    lines.push("  # The agent stack's Job creates ACL tokens from the nodes.", `  api: ${quoteList(nodeCidrs)}`);
   }
 
   if (nodeSecurityGroupId !== undefined) {

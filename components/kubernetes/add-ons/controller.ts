@@ -24,6 +24,12 @@ export interface ControllerArgs {
   readonly token: pulumi.Input<string>;
 }
 
+export interface Controller {
+  readonly deployment: Deployment;
+  /** The name of the Secret with its token. Each token gets a new one. */
+  readonly secretName: pulumi.Output<string>;
+}
+
 const accountDir = "/var/run/secrets/kubernetes.io/serviceaccount";
 
 /** The highest value outside the system classes. */
@@ -38,7 +44,7 @@ const lostNodeTolerations = ["not-ready", "unreachable"].map((taint) => ({
 }));
 
 /** Runs the controller that follows the applications' pods. Both replicas are active, so a lost node interrupts nothing. */
-export function createController(cluster: ClusterAccess, { agents, namespaces, token }: ControllerArgs): Deployment {
+export function createController(cluster: ClusterAccess, { agents, namespaces, token }: ControllerArgs): Controller {
   const component = createComponent("Controller", "controller", cluster);
   const { name, namespace, labels, parent } = component;
 
@@ -53,12 +59,12 @@ export function createController(cluster: ClusterAccess, { agents, namespaces, t
     .apply((namespace) =>
       buildControllerFiles({ agentPods: { namespace, labelSelector }, agentPort: ports.http, namespaces }),
     );
-  const mounts = createFileMounts(component, files, pulumi.output({ token }));
+  const { mounts, secretName } = createFileMounts(component, files, pulumi.output({ token }));
   const podSpec = buildControllerPodSpec(cluster.settings, agents, labels, mounts, serviceAccountName);
   // Whoever deploys into an existing namespace may have no permissions outside it.
   const priorityClassName = cluster.settings.cluster?.createNamespace ? createPriorityClass(component) : undefined;
 
-  return new Deployment(
+  const deployment = new Deployment(
     name,
     {
       metadata: { name: controllerName, namespace, labels },
@@ -73,6 +79,7 @@ export function createController(cluster: ClusterAccess, { agents, namespaces, t
     },
     { parent, dependsOn: bindings },
   );
+  return { deployment, secretName };
 }
 
 /** No application can preempt the controller, and unlike with a system class, it preempts none. @returns its name */

@@ -28,16 +28,19 @@ const clientPorts = [
 const { user, group, dataDir } = podLayout;
 const nodeNameEnvVar = buildFieldRefEnvVar("NODE_NAME", "spec.nodeName");
 
-/**
- * Runs a Consul client agent on every node except virtual ones, on the host network and with its data on the host.
- * @returns an output that resolves when the agents have been rolled out or reloaded
- */
+export interface KubernetesAgents {
+  readonly daemonSet: DaemonSet;
+  /** Resolves when the agents have been rolled out or reloaded. */
+  readonly ready: pulumi.Output<unknown>;
+}
+
+/** Runs a Consul client agent on every node except virtual ones, on the host network and with its data on the host. */
 export function createKubernetesAgents(
   agents: KubernetesAgentsSettings,
   cluster: ClusterAccess,
   servers: JoinConfig,
   dependsOn: pulumi.Input<pulumi.Resource[]>,
-): pulumi.Output<unknown> {
+): KubernetesAgents {
   const { settings } = cluster;
   const component = createComponent("KubernetesAgents", "agent", cluster);
   const { name, namespace, labels, parent } = component;
@@ -83,7 +86,7 @@ export function createKubernetesAgents(
   const servicePorts = clientPorts.map((port) => ({ ...port, targetPort: port.name }));
   createNodeLocalService(component, "consul-agent", { ports: servicePorts });
 
-  return runAfter(rollout.rollOut(daemonSet), files.reload);
+  return { daemonSet, ready: runAfter(rollout.rollOut(daemonSet), files.reload) };
 }
 
 function buildAgentPodSpec(

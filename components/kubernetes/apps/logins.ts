@@ -110,7 +110,7 @@ function decodeSecretValue(data: SecretData | undefined, key: string): string {
 export function createLoginConfigMaps(
   { settings, scope, provider }: ClusterAccess,
   stackName: pulumi.Output<StackName>,
-  dependsOn: pulumi.Resource,
+  dependsOn: pulumi.Input<pulumi.Resource[]>,
 ): void {
   for (const namespace of new Set(settings.logins?.namespaces.map((login) => login.namespace))) {
     const metadata = { name: loginConfigMapName, namespace, labels: buildLabels("logins") };

@@ -25,7 +25,7 @@ export function createNamespace(access: NamespaceArgs): pulumi.Output<string> {
   const { settings, scope, namespace, provider, adoptingProvider } = access;
 
   // Only the servers meet the "restricted" Pod Security Standard. Agents use the host network and a host path, and the
-  // token Job uses the host network to reach servers on ECS. Both need "privileged".
+  // pod that creates tokens on existing servers uses the host network. Both need "privileged".
   const runsOnlyServers = settings.servers?.platform === "kubernetes" && settings.agents === undefined;
   const labels = { "pod-security.kubernetes.io/enforce": runsOnlyServers ? "restricted" : "privileged" };
 

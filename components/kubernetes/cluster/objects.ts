@@ -42,12 +42,12 @@ export function createComponent(type: string, role: string, { scope, namespace, 
 }
 
 /** Creates a service account whose token is not mounted into pods, and returns its name. */
-export function createServiceAccount(component: Component, name: string, protect?: boolean): pulumi.Output<string> {
+export function createServiceAccount(component: Component, name: string): pulumi.Output<string> {
   const { namespace, labels, parent } = component;
   const account = new ServiceAccount(
     `${component.name}-account`,
     { metadata: { name, namespace, labels }, automountServiceAccountToken: false },
-    { parent, protect },
+    { parent },
   );
   return account.metadata.name;
 }

@@ -121,7 +121,7 @@ export function createFileMounts(
   component: Component,
   files: Files,
   secretFiles: Files,
-): [config: Mount, secrets: Mount] {
+): { mounts: [config: Mount, secrets: Mount]; secretName: pulumi.Output<string> } {
   const { name, namespace, labels, parent } = component;
   const data = pulumi.secret(pulumi.output(secretFiles).apply(encodeSecretData));
   const secret = new Secret(
@@ -130,7 +130,8 @@ export function createFileMounts(
     { parent },
   );
 
-  return [createConfigMount(component, files), buildSecretMount(secret.metadata.name)];
+  const secretName = secret.metadata.name;
+  return { mounts: [createConfigMount(component, files), buildSecretMount(secretName)], secretName };
 }
 
 interface SecretOptions extends pulumi.CustomResourceOptions {

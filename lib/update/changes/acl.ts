@@ -1,37 +1,33 @@
+import { AclListEntry, AclLists, GrantsPlan, planGrants } from "../../consul/acl/grants-plan";
 import { AclObject, aclOwners } from "../../consul/acl/objects";
-import { ConsulError, isSuccess, parseResponse, Request, Send } from "../../consul/api/client";
+import { ConsulError, isSuccess, parseResponse, Request, Response, Send } from "../../consul/api/client";
 import { applyAclObjects } from "../../consul/commands";
 import { retry } from "../../util/poll";
+import type { ConsulRoute } from "../../transport/consul-client";
 import { NonRetryableError, runOnAnyHost } from "../../transport/transport";
 import { listUsableHosts } from "../hosts";
 import { defaultPollIntervalMs, ServersUpdate, Update } from "../update";
 import { recordManagementTokens } from "./orphaned-tokens";
 
-export interface GrantsArgs {
-  /** The owner label in the descriptions of these policies and tokens. */
-  readonly owner: string;
-  /** Creates a client for the servers' HTTP API. */
-  readonly createClient: () => Promise<Send>;
-  /** How long to retry if the servers do not respond. New servers take minutes to start. */
+export interface GrantsArgs extends SyncOptions {
+  readonly route: ConsulRoute;
+  /** How long to retry if the servers do not respond. */
   readonly waitMinutes: number;
+  /** The owner label in the descriptions of the objects. */
+  readonly owner: string;
+  readonly objects: readonly AclObject[];
 }
 
-/** An entry in the response of GET /v1/acl/tokens, /v1/acl/policies or /v1/acl/auth-methods. */
-interface AclListEntry {
-  readonly ID: string;
-  readonly AccessorID: string;
-  readonly Name: string;
-  readonly Description?: string;
-}
-
-interface ExistingAclObject {
-  /** Its path in the HTTP API. */
-  readonly path: string;
-  readonly description: string;
+interface SyncOptions {
+  /** A holder whose undeclared tokens stay valid. */
+  readonly keep?: string | undefined;
+  /** Called if there is such a token. */
+  readonly onKept?: () => void;
 }
 
 /** Errors that mean the request itself is invalid. Same as in acl.sh (docs/contributing/assumptions/consul.md, "ACLs and tokens"). */
 const invalidRequestPattern = /: (\d+ )?(Failed to parse ACL rules|Invalid )|: 400 /;
+const maxListedFailures = 10;
 
 /** Applies the policies and tokens of the servers and agents, and retries until that succeeds. */
 export async function applyServerAcl(update: ServersUpdate, objects: readonly AclObject[]): Promise<void> {
@@ -44,73 +40,88 @@ export async function applyServerAcl(update: ServersUpdate, objects: readonly Ac
   await recordManagementTokens(update);
 }
 
-export async function syncGrantsWithRetry(
-  { log }: Update,
-  name: string,
-  args: GrantsArgs,
-  objects: readonly AclObject[],
-): Promise<void> {
+export async function syncGrantsWithRetry({ log }: Update, name: string, args: GrantsArgs): Promise<void> {
+  const { route, owner, objects, waitMinutes } = args;
+  let attempt = 0;
+
   try {
-    await retry(async () => syncGrants(await args.createClient(), args.owner, objects), {
-      timeoutMs: args.waitMinutes * 60_000,
+    await retry(async () => syncGrants(await route.connect(attempt++), owner, objects, args), {
+      timeoutMs: waitMinutes * 60_000,
       intervalMs: defaultPollIntervalMs,
-      shouldRetry: (error) => !(error instanceof NonRetryableError),
+      shouldRetry: (error) => !(error instanceof NonRetryableError) && !hasAclsDisabled(error),
       onWait: (reason) => log.progress(`${name}: retrying: ${reason}`),
     });
   } catch (error) {
-    throw new Error(`${name}: failed to apply ACL policies and tokens: ${(error as Error).message}`, { cause: error });
+    if (!hasAclsDisabled(error)) {
+      throw new Error(`${name}: failed to apply ACL policies and tokens: ${(error as Error).message}`, {
+        cause: error,
+      });
+    }
+    log.warn(`${name}: Consul has ACLs disabled, so no token was created`);
+  } finally {
+    await route.close?.();
   }
+}
+
+/** As a legacy cluster may have at the start of a migration (docs/operations/migration.md). */
+function hasAclsDisabled(error: unknown): boolean {
+  return error instanceof ConsulError && error.response.text.includes("ACL support disabled");
 }
 
 /**
- * Creates or updates an owner's policies and tokens, and deletes all others that carry the owner's label. This is the
- * equivalent of acl.sh, which needs direct access to the servers. A rejected request does not stop the remaining ones.
+ * Creates or updates an owner's ACL objects, and deletes all others that carry the owner's label. A rejected request does
+ * not stop the remaining ones.
  * @throws an error that lists the failed requests; a NonRetryableError if Consul rejected one as invalid
  */
-export async function syncGrants(send: Send, owner: string, objects: readonly AclObject[]): Promise<void> {
-  const existing = await listAclObjects(send);
-  const desiredFiles = new Set(objects.map(({ file }) => file));
+export async function syncGrants(
+  send: Send,
+  owner: string,
+  objects: readonly AclObject[],
+  { keep, onKept }: SyncOptions = {},
+): Promise<void> {
+  const plan = planGrants(await listAclObjects(send), owner, objects, keep);
+  if (plan.hasKept) onKept?.();
 
-  const requests: Request[] = [];
-  for (const [file, { path, description }] of existing) {
-    const isOrphaned = description.endsWith(`[${owner}]`) && !desiredFiles.has(file);
-    if (isOrphaned) requests.push({ method: "DELETE", path });
-  }
-  for (const { file, content } of objects) {
-    const kind = file.replace(/\..*/, "");
-    const path = existing.get(file)?.path ?? `acl/${kind}`;
-    requests.push({ method: "PUT", path, body: JSON.stringify(JSON.parse(content)) });
-  }
+  const responses = await revokeLogins(send, plan);
+  // A policy stays until its logins are revoked, because the next attempt finds them through it.
+  const loginPolicies = responses.every(isSuccess) ? plan.loginPolicyIds : [];
+  const deletions = loginPolicies.map((id): Request => ({ method: "DELETE", path: `acl/policy/${id}` }));
+  responses.push(...(await send([...deletions, ...plan.changes])));
 
-  const responses = await send(requests);
-  const failures = responses.filter((response) => !isSuccess(response));
-  if (failures.length === 0) return;
+  const messages = responses
+    .filter((response) => !isSuccess(response))
+    .map((failure) => new ConsulError(failure).message);
+  if (messages.length === 0) return;
 
-  const messages = failures.map((response) => new ConsulError(response).message);
-  if (messages.some((message) => invalidRequestPattern.test(message))) throw new NonRetryableError(messages.join("; "));
-  throw new Error(messages.join("; "));
+  // An object "already" exists if a request was repeated after its response was lost.
+  const isInvalid = messages.some((message) => invalidRequestPattern.test(message) && !message.includes("already"));
+  throw isInvalid ? new NonRetryableError(formatFailures(messages)) : new Error(formatFailures(messages));
 }
 
-/** Lists all tokens and policies, and the auth methods that a stack had with its cluster, keyed like `AclObject.file`. */
-async function listAclObjects(send: Send): Promise<Map<string, ExistingAclObject>> {
-  const responses = await send([
-    { method: "GET", path: "acl/tokens" },
-    { method: "GET", path: "acl/policies" },
-    { method: "GET", path: "acl/auth-methods" },
-  ]);
-  const [tokens = [], policies = [], methods = []] = responses.map(
-    (response) => parseResponse(response) as AclListEntry[],
-  );
+function formatFailures(messages: readonly string[]): string {
+  const omitted = messages.length - maxListedFailures;
+  return messages.slice(0, maxListedFailures).join("; ") + (omitted > 0 ? `; and ${omitted} more` : "");
+}
 
-  const objects = new Map<string, ExistingAclObject>();
-  for (const { AccessorID, Description = "" } of tokens) {
-    objects.set(`token.${AccessorID}.json`, { path: `acl/token/${AccessorID}`, description: Description });
-  }
-  for (const { ID, Name, Description = "" } of policies) {
-    objects.set(`policy.${Name}.json`, { path: `acl/policy/${ID}`, description: Description });
-  }
-  for (const { Name, Description = "" } of methods) {
-    objects.set(`method.${Name}.json`, { path: `acl/auth-method/${Name}`, description: Description });
-  }
-  return objects;
+async function listAclObjects(send: Send): Promise<AclLists> {
+  const paths = ["acl/tokens", "acl/policies", "acl/auth-methods", "acl/binding-rules"];
+  const responses = await send(paths.map((path) => ({ method: "GET", path })));
+
+  const [tokens = [], policies = [], methods = [], rules = []] = responses.map(parseList);
+  return { tokens, policies, methods, rules };
+}
+
+function parseList(response: Response): AclListEntry[] {
+  return (parseResponse(response) as AclListEntry[] | null) ?? [];
+}
+
+/** A login keeps its permissions when its binding rule is deleted. The rules go first, so that no new login gets them. */
+async function revokeLogins(send: Send, { loginDeletions, loginPolicyIds }: GrantsPlan): Promise<Response[]> {
+  const lookups = loginPolicyIds.map((id): Request => ({ method: "GET", path: `acl/tokens?policy=${id}` }));
+  const responses = await send([...loginDeletions, ...lookups]);
+
+  const tokens = responses.slice(loginDeletions.length).filter(isSuccess).flatMap(parseList);
+  const logins = new Set(tokens.filter(({ AuthMethod }) => AuthMethod).map(({ AccessorID }) => AccessorID));
+  const revocations = [...logins].map((id): Request => ({ method: "DELETE", path: `acl/token/${id}` }));
+  return [...responses, ...(await send(revocations))];
 }

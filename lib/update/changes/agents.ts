@@ -4,7 +4,6 @@ import type { AgentDaemonSet } from "../agents/daemon-set";
 import { rollOutAgents, RolloutOptions } from "../agents/rollout";
 import { validateAgents } from "../agents/validation";
 import { hasStatus, KubernetesApi } from "../../kubernetes/api";
-import { failJobsWithoutImage } from "../../kubernetes/job-image";
 import type { Update } from "../update";
 
 type WithoutLog<Options> = Omit<Options, "onProgress" | "onWarning">;
@@ -36,12 +35,4 @@ export async function reloadAgents(
     if (!hasStatus(error, 404)) throw error;
     log.warn(`${error.message}. To recreate it, run \`pulumi up --refresh\``);
   }
-}
-
-/** Only warns, because the Job may be from an interrupted update. If it is this one's, the provider reports its failure. */
-export async function failJobsWithoutImages(
-  { log }: Update,
-  ...args: Parameters<typeof failJobsWithoutImage>
-): Promise<void> {
-  for (const message of await failJobsWithoutImage(...args)) log.warn(message);
 }

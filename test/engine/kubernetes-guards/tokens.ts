@@ -170,15 +170,13 @@ export function describeTokenGuard(stack: GuardedStack): void {
       deepEqual(await listGenerations(), ["8"]);
     });
 
-    it("is not begun if the protected Job would be deleted, even if protection is ignored", async () => {
+    it("is not begun if the protected resource that applies tokens would be deleted, even if protection is ignored", async () => {
       const { project } = stack;
-      const account = (await exportResources(project)).find(
-        (resource) => getName(resource) === "consul-access-account",
-      );
+      const account = (await exportResources(project)).find((resource) => getName(resource) === "consul-access-grants");
       await project.expectSuccess(`pulumi state protect '${account?.urn}' --yes`);
       configure({});
 
-      await expectRejection(project, /protected resources[^]*unprotect \S+::consul-access-account/, {
+      await expectRejection(project, /protected resources[^]*unprotect \S+::consul-access-grants/, {
         inPreview: false,
       });
 

@@ -6,12 +6,14 @@ import { promisify } from "util";
 import { parse, stringify } from "yaml";
 import { programDir } from "../../../cli/project/paths";
 import { parseState, State } from "../../../components/pulumi/decrypted-state";
+import { formatTokenUuid } from "../../../lib/consul/config/secrets";
 import { recommendedVersion } from "../../../lib/consul/versions/releases";
 import { getName, hasKind } from "../../../lib/update/cluster-state";
 import { checkOutOrSkip, Project, requirePulumi } from "../../support/engine/project";
 import { formatStackInit } from "../../support/engine/vault";
 import { reservePrefix } from "../../support/local/addresses";
 import { TestCluster, useCluster } from "../../support/local/cluster";
+import { applyRecordedGrants } from "../../support/local/recorded-grants";
 import { isTokenValid, reviewerJwt } from "../../support/local/tokens";
 import { useCleanups } from "../../support/runner/cleanup";
 import { findToolOrSkip } from "../../support/runner/tools";
@@ -47,7 +49,7 @@ export interface Pair {
   readonly consul: TestCluster;
   /** Writes an agent stack's file, with these settings in place of the defaults. */
   readonly configure: (settings: object, stack?: string) => void;
-  /** Runs `pulumi up` with these settings, which must succeed, and then the stack's Job. @returns the output */
+  /** Runs `pulumi up` with these settings, which must succeed, and then applies the stack's tokens. @returns the output */
   readonly deploy: (settings: object, stack?: string) => Promise<string>;
   readonly useRelease: (release: "earlier" | "current") => void;
   /** The token in the Secret of `orders`. */
@@ -94,7 +96,7 @@ export function usePair(): Pair {
   async function deploy(settings: object, stack = agentsStack): Promise<string> {
     configure(settings, stack);
     const text = await project.expectSuccess(`pulumi up -s ${stack} --yes --skip-preview --non-interactive`);
-    await runJob(await exportState(stack), consul);
+    await applyTokens(await exportState(stack), consul);
     return text;
   }
 
@@ -158,7 +160,7 @@ export function usePair(): Pair {
     await project.expectSuccess(`pulumi stack select ${agentsStack}`);
 
     await resetConsul();
-    await runJob(deployed, consul);
+    await applyTokens(deployed, consul);
   });
 
   return {
@@ -191,8 +193,19 @@ function readFiles(state: State, kind: "Secret" | "ConfigMap", name: string): Re
   return { ...stringData, ...Object.fromEntries(Object.entries(data).map(([key, value]) => [key, decode(value)])) };
 }
 
-/** Runs the script of the Job in the state, with its files and its owner label, against a real Consul server. */
-export async function runJob(state: State, consul: TestCluster): Promise<void> {
+/** Applies the ACL objects in the state to a real Consul server, as the release that wrote the state would. */
+export async function applyTokens(state: State, consul: TestCluster): Promise<void> {
+  const inputs = state.find((resource) => getName(resource) === "consul-access-grants")?.inputs;
+  if (inputs === undefined) return runJob(state, consul);
+
+  const secrets = state
+    .filter((resource) => hasKind(resource, "RandomPassword") && getName(resource).startsWith("consul-access-"))
+    .map(({ outputs }) => formatTokenUuid(String(outputs?.result)));
+  return applyRecordedGrants(consul, inputs, secrets, ({ file, content }) => adaptFile(file, content, consul));
+}
+
+/** Runs the script of an earlier release's Job, with its files and its owner label. */
+async function runJob(state: State, consul: TestCluster): Promise<void> {
   const job = state.find((resource) => getName(resource) === "consul-access-job");
   if (job === undefined) return;
 

@@ -9,7 +9,6 @@ const documented = listDocumentedCommands();
 export const kubectlDeletes = {
   daemonSet: "kubectl -n consul delete daemonset consul-client --cascade=orphan",
   agentPod: "kubectl -n consul delete pod POD-OF-ONE-NODE",
-  tokenJob: "kubectl -n consul delete job -l app.kubernetes.io/component=access-tokens",
   statefulSet: "kubectl -n consul delete statefulset consul-server --cascade=foreground",
   serverClaims: "kubectl -n consul delete pvc -l app.kubernetes.io/component=server",
   namespace: "kubectl delete namespace consul",

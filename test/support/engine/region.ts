@@ -17,6 +17,7 @@ import { reportSimulatedResult } from "../alicloud/assistant-agent";
 import { SimulatedInstance } from "../alicloud/instances";
 import { Job, SimulatedCloud } from "../alicloud/simulated-cloud";
 import { readResources } from "./alicloud/resources";
+import { isExchange, runFakeExchange } from "./fake-acl";
 
 // A fake ECS region for the engine suite. Its state is a file, because two processes share it: the provider creates
 // instances, and the program's quorum gate probes them. Consul is healthy on every running instance
@@ -170,6 +171,10 @@ export class RegionCloud extends SimulatedCloud {
   }
 
   protected execute({ id }: SimulatedInstance, { command }: Job): InvocationResult | Promise<InvocationResult> {
+    const instance = readRegion(this.file).instances[id];
+    if (isExchange(command) && instance && runsConsul(instance))
+      return runFakeExchange(command).then(reportSimulatedResult);
+
     return reportSimulatedResult(updateRegion(this.file, (region) => simulateCommand(region, id, command)));
   }
 
@@ -201,7 +206,13 @@ export function createFakeTransports() {
 
   const createPodTransport = (count: number): Transport => {
     const transport = createFakePodTransport(count, PODS_VERSION);
-    return { ...transport, run: (pods, command) => transport.run(pods, translateLegacyScripts(command)) };
+    const run: Transport["run"] = async (pods, command) => {
+      if (!isExchange(command)) return transport.run(pods, translateLegacyScripts(command));
+
+      const result = await runFakeExchange(command);
+      return new Map(pods.map(({ id }) => [id, result]));
+    };
+    return { ...transport, run };
   };
   return [new RegionCloud(REGION_FILE), createPodTransport] as const;
 }
@@ -229,7 +240,7 @@ function simulateCommand(region: Region, id: string, command: Command): CommandR
 
   const { script, args } = command[0] ?? { script: "", args: [] };
   const [first = "", second] = args;
-  if (script === "remote/consul/quorum.sh" && !runsConsul(instance)) {
+  if ((script === "remote/consul/quorum.sh" || isExchange(command)) && !runsConsul(instance)) {
     return { problem: "Consul is stopped" };
   }
   if (script === "remote/consul/quorum.sh") return { output: simulateQuorumProbe(region, instance, Number(first)) };

@@ -30,3 +30,19 @@ export function readSecretData(run: ProgramRun, name: string): Record<string, st
 
   return Object.fromEntries(Object.entries(data).map(([key, value]) => [key, decodeBase64(value)]));
 }
+
+/** An ACL object as the inputs of a Grants resource record it. */
+interface RecordedGrant {
+  readonly AccessorID?: string;
+  readonly Name?: string;
+  readonly Rules?: string;
+}
+
+export function listGrants(run: ProgramRun, name = "consul-access-grants"): RecordedGrant[] {
+  return getResource(run, name).inputs.grants as RecordedGrant[];
+}
+
+/** The accessor IDs of the tokens that an update leaves valid. */
+export function listValidAccessorIds(run: ProgramRun, name?: string): string[] {
+  return listGrants(run, name).flatMap(({ AccessorID }) => AccessorID ?? []);
+}

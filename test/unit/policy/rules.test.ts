@@ -204,42 +204,37 @@ const violatingChanges: [name: string, rule: string, change: Change][] = [
       ),
   ],
   [
-    "enables hostNetwork for another Job",
-    "nothing-privileged",
-    (stack) => set(find(stack, "Job"), "metadata.labels", { "app.kubernetes.io/component": "server-roll" }),
-  ],
-  [
-    "gives a Deployment the labels and spec of the ACL token Job",
+    "gives a Deployment the labels and spec of the cache",
     "nothing-privileged",
     (stack) => {
-      const { metadata, spec } = find(stack, "Job").props;
+      const { metadata, spec } = find(stack, "DaemonSet", "cache").props;
       stack.push(createResource("kubernetes:apps/v1:Deployment", { metadata, spec }));
     },
   ],
   [
-    "lets the ACL token Job run as root",
+    "lets the cache run as root",
     "nothing-privileged",
-    (stack) => set(find(stack, "Job"), `${pod}.securityContext.runAsNonRoot`, false),
+    (stack) => set(find(stack, "DaemonSet", "cache"), `${pod}.securityContext.runAsNonRoot`, false),
   ],
   [
-    "lets the ACL token Job's container run as root",
+    "lets the cache's container run as root",
     "nothing-privileged",
-    (stack) => set(find(stack, "Job"), `${container}.securityContext.runAsNonRoot`, false),
+    (stack) => set(find(stack, "DaemonSet", "cache"), `${container}.securityContext.runAsNonRoot`, false),
   ],
   [
-    "mounts a hostPath volume in the ACL token Job",
+    "mounts a hostPath volume in the cache",
     "nothing-privileged",
-    (stack) => set(find(stack, "Job"), `${pod}.volumes.0.hostPath`, { path: "/var/lib" }),
+    (stack) => set(find(stack, "DaemonSet", "cache"), `${pod}.volumes.0.hostPath`, { path: "/var/lib" }),
   ],
   [
-    "opens a host port in the ACL token Job",
+    "opens a host port in the cache",
     "nothing-privileged",
-    (stack) => set(find(stack, "Job"), `${container}.ports`, [{ containerPort: 8080 }]),
+    (stack) => set(find(stack, "DaemonSet", "cache"), `${container}.ports`, [{ containerPort: 8080 }]),
   ],
   [
-    "gives the ACL token Job the agents' capabilities",
+    "gives the cache the agents' capabilities",
     "nothing-privileged",
-    (stack) => set(find(stack, "Job"), `${container}.securityContext.capabilities.add`, ["CHOWN"]),
+    (stack) => set(find(stack, "DaemonSet", "cache"), `${container}.securityContext.capabilities.add`, ["CHOWN"]),
   ],
   [
     "stores the gossip key in a ConfigMap",

@@ -105,7 +105,7 @@ const invalidCases: Readonly<Record<string, readonly [serverOverrides: Block, ov
   "a missing agent token if there is no Kubernetes cluster to create it in": [
     { managementToken: "x" },
     machinesOnly,
-    /^servers\.agentToken: required without consul:cluster: only a Kubernetes Job can create it/,
+    /^servers\.agentToken: required without consul:cluster: the stack creates it from a pod/,
   ],
   "contents without agents to write through": [
     { agentToken: "x" },

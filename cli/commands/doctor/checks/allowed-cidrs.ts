@@ -47,9 +47,9 @@ function checkApi({ settings }: Context, stack: ServersStack, { id, cidr }: VSwi
 
   const fix = `Add ${cidr} to consul:servers.allowedCidrs.api${formatServersPlace(settings)}.`;
   if (callsApiFromNodes(stack.settings) && isCovered(cidr, [...api, ...nodes])) {
-    return warn(`nodes in ${id} (${cidr}) reach the servers' API only while the server stack has applications`, fix);
+    return warn(`nodes in ${id} (${cidr}) reach the servers' API only while the server stack has monitoring`, fix);
   }
-  return fail(`nodes in ${id} (${cidr}) cannot reach the servers' API, where this stack's Job creates ACL tokens`, fix);
+  return fail(`nodes in ${id} (${cidr}) cannot reach the servers' API, which pods of this stack call`, fix);
 }
 
 /** Only a warning, because one pull request can change both stacks, and it is checked before either is updated. */

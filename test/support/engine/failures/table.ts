@@ -155,8 +155,6 @@ export const failures: Readonly<Record<string, Failure>> = {
     "-broken-nodes",
     newImage,
   ),
-  "the hook before a Job": inHook("components/kubernetes/cluster/job-image.ts", "-watch-image", newImage),
-  "the hook after a Job": inHook("components/kubernetes/cluster/job-image.ts", "-unwatch-image", newImage),
   "the hook of the provider": inHook("components/kubernetes/cluster/provider-config.ts", "-cluster-move", {
     "cluster.context": "alias",
   }),
@@ -167,9 +165,7 @@ export const failures: Readonly<Record<string, Failure>> = {
     inHook("components/kubernetes/servers/rollout.ts", "-reload", { "gossip.alsoAccepted": [2] }),
   ),
   "the hook that writes tokens": inHook("components/servers/grants.ts", "-grants", {
-    cluster: undefined,
-    agents: undefined,
-    apps: [{ name: "orders" }],
+    apps: [{ name: "orders", namespace: "shop" }, { name: "billing" }],
   }),
   "the hook of a contents folder": inHook("components/contents/folder.ts", "-contents", withContents),
   "the hook that syncs contents": {

@@ -75,6 +75,34 @@ describe("the preflight of removed tokens", () => {
     defer(() => resources.pop());
   }
 
+  describe("without consul:apps", () => {
+    const provider = describeResource("pulumi:providers:kubernetes", "cluster", {});
+    const token = describeResource("random:index/randomPassword:RandomPassword", "consul-access-orders-1", {});
+    const agents = describeResource("kubernetes:apps/v1:DaemonSet", "consul-agent", {
+      metadata: { namespace: "consul" },
+    });
+    const describeGrants = (grants?: object[]) =>
+      describeResource("consul:index:Grants", "consul-access-grants", { grants });
+    const error = /leave them valid in Consul\. Set consul:apps to \[\]/;
+
+    it("rejects the update while Consul has any of the stack's objects", () =>
+      rejects(check({}, [provider, describeGrants([{ Name: "kubernetes-0123" }])]), error));
+
+    it("rejects it if the state does not show them", () => rejects(check({}, [token, describeGrants()]), error));
+
+    it("rejects it if a refresh has forgotten the Job of an earlier release with its cluster", async () => {
+      await rejects(check({}, [provider, token]), error);
+      await rejects(check({}, [provider], ["login web *"]), error);
+    });
+
+    it("passes it once the tokens are revoked", () => check({}, [provider, token, describeGrants([])]));
+
+    it("passes the revert of a first application whose token was never applied", async () => {
+      await check({}, [provider, agents, token]);
+      await check({}, [token]);
+    });
+  });
+
   describe("for an application", () => {
     const orders = { name: "orders", namespace: "shop" };
     const metadata = { namespace: "shop", name: "orders-consul-token" };

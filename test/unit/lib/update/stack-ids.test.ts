@@ -21,8 +21,13 @@ function describeJob(urls: unknown, ca: unknown, podSpec: object = {}): StoredRe
   ];
 }
 
+function describeGrants(servers: object | undefined): StoredResource[] {
+  return [{ urn: "grants", type: "consul:index:Grants", inputs: { owner: `consul-alicloud:apps:${id}`, servers } }];
+}
+
 describe("listMovedStackIds", () => {
   const moved = {
+    "has applied its tokens elsewhere": describeGrants({ serverUrls: [otherUrl], caCertificate: otherCa }),
     "has other addresses and another CA": describeJob(otherUrl, otherCa),
     "has other addresses and no CA": describeJob("http://10.0.0.11:8500", ""),
   };
@@ -31,6 +36,9 @@ describe("listMovedStackIds", () => {
   }
 
   const staying = {
+    "has applied its tokens with this CA": describeGrants({ serverUrls: [otherUrl], caCertificate: ownCa }),
+    "has applied its tokens at this address": describeGrants({ serverUrls: [ownUrl], caCertificate: otherCa }),
+    "has not recorded its servers": describeGrants(undefined),
     "has the addresses of replaced servers": describeJob(otherUrl, ownCa),
     "has missed a rotation of the CA, or a rebuild of the servers": describeJob(`${otherUrl} ${ownUrl}`, otherCa),
     "reaches the servers by a host alias": describeJob("https://server.dc1.consul:8501", otherCa, {

@@ -84,17 +84,19 @@ describe("doctor, for the agent stack of a second cluster", function () {
       return expectProblems(1, /^fail allowed-cidrs: .* Add 10\.16\.8\.0\/24 to \S+\.nodes in \S+\/servers, .*$/);
     });
 
-    it("fails if the token Job cannot reach the API, unless there is no such Job", async () => {
+    it("fails if Prometheus cannot reach the API, which applications alone do not need", async () => {
+      stacks.second.monitoring = {};
       stacks.servers.servers.allowedCidrs = { nodes: allCidrs, api: firstCidrs };
       await expectProblems(1, /^fail allowed-cidrs: .* Add 10\.16\.8\.0\/24 to \S+\.api in \S+\/servers, .*$/);
 
-      delete stacks.second.apps;
+      delete stacks.second.monitoring;
       await expectProblems(0, /^$/);
     });
 
-    it("warns if the API is open only because the server stack has applications of its own", () => {
+    it("warns if the API is open only because the server stack has monitoring of its own", () => {
+      stacks.second.monitoring = {};
       const { cluster, agents } = stacks.first;
-      Object.assign(stacks.servers, { cluster, agents, apps, springDiscovery: "none" });
+      Object.assign(stacks.servers, { cluster, agents, monitoring: {} });
       stacks.servers.servers.allowedCidrs = { nodes: allCidrs };
       return expectProblems(0, /^warn allowed-cidrs: .* only while .* to \S+\.api in .*$/, "first");
     });

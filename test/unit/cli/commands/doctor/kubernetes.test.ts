@@ -86,9 +86,13 @@ describe("doctor, for a stack with ECS servers and agents", () => {
         match(await checkAgents("acme/consul/servers"), /^fail: 1 of 2 nodes .*: 10\.17\.0\.5\nexit code 1$/);
       });
 
-      it("compares them with allowedCidrs.api if the stack has a token Job", async () => {
-        const apps = [{ name: "orders", namespace: "shop", services: ["orders"] }];
-        const overrides = { serversStack: "acme/consul/servers", servers: undefined, datacenter: undefined, apps };
+      it("compares them with allowedCidrs.api if Prometheus scrapes the servers", async () => {
+        const overrides = {
+          serversStack: "acme/consul/servers",
+          servers: undefined,
+          datacenter: undefined,
+          monitoring: {},
+        };
 
         match(await check("node-addresses", overrides), /^fail: 1 of 1 .* API: 10\.16\.0\.5\nexit code 1$/);
       });

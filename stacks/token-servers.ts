@@ -1,0 +1,129 @@
+// The route by which `pulumi up` applies ACL tokens, for each shape of stack. None stores the management token in Kubernetes.
+
+import type { DaemonSet } from "@pulumi/kubernetes/apps/v1/daemonSet";
+import * as pulumi from "@pulumi/pulumi";
+import { isDeepStrictEqual } from "util";
+import { ClusterAccess, getJobImage } from "../components/kubernetes/cluster/cluster";
+import { buildNodeAffinity } from "../components/kubernetes/cluster/pod";
+import { onlyInUpdate } from "../components/lifecycle";
+import { resolveIfKnown, resolveOutput, waitUntilRegistered } from "../components/pulumi/resolve-output";
+import type { TokenServers } from "../components/servers/grants";
+import { resolveServerApi } from "../lib/consul/config/existing-servers";
+import { shortDigest } from "../lib/consul/config/secrets";
+import { createAgentRoute, createJobRoute } from "../lib/kubernetes/consul-routes";
+import type { ConsulRoute } from "../lib/transport/consul-client";
+import { listStored } from "../lib/update/cluster-state";
+import type { ServerIdentity } from "../lib/update/stack-ids";
+import type { Settings } from "../settings";
+import { connectToConsul } from "./contents";
+import type { ServerOutputs, Servers } from "./server-types";
+import type { Stack } from "./stack";
+
+type KubernetesObject = pulumi.CustomResource & { readonly metadata: pulumi.Output<{ name: string; uid: string }> };
+
+/** Through the stack's own servers. Undefined for those of `npm start`. */
+export function routeThroughServers({ settings }: Stack, servers: Servers): TokenServers | undefined {
+  const connect = connectToConsul(settings, servers);
+  if (connect === undefined) return undefined;
+
+  const route: ConsulRoute = { connect: async (attempt) => (await connect(attempt)).send };
+  return { ...describeServers(settings, servers.outputs), openRoute: () => Promise.resolve(route) };
+}
+
+/** @param agents `ready` resolves when their rollout has finished */
+export function routeThroughAgents(
+  { settings, deployed }: Stack,
+  cluster: ClusterAccess,
+  outputs: ServerOutputs,
+  agents: { readonly daemonSet: DaemonSet; readonly ready: pulumi.Output<unknown> },
+): TokenServers {
+  const description = describeServers(settings, outputs);
+
+  // A rollout that fails must not keep a leaked token valid. So it is awaited only if the agents may not have joined yet.
+  async function waitUntilJoined(): Promise<void> {
+    const state = await deployed;
+    const applied = state && listStored(state, "Grants", "access-")[0]?.inputs?.servers;
+    if (!isDeepStrictEqual(applied, await resolveIfKnown(description.identity))) await resolveIfKnown(agents.ready);
+  }
+
+  async function openRoute(): Promise<ConsulRoute | undefined> {
+    if (!(await isLive(agents.daemonSet))) return undefined;
+    return createAgentRoute(await cluster.getKubectlOptions(), await resolveOutput(outputs.managementToken));
+  }
+
+  const ready = Promise.all([waitUntilRegistered(agents.daemonSet), onlyInUpdate(waitUntilJoined)]);
+  return { ...description, openRoute, dependsOn: ready.then(() => []) };
+}
+
+/** From a temporary pod to the servers. For the agents' own token, and if no agent can forward the requests. */
+export function routeThroughJob(
+  cluster: ClusterAccess,
+  outputs: ServerOutputs,
+  account: KubernetesObject,
+): TokenServers {
+  const { settings } = cluster;
+  const image = getJobImage(settings);
+  const alias = getServerAlias(settings);
+
+  async function openRoute(): Promise<ConsulRoute | undefined> {
+    if (!(await isLive(account))) return undefined;
+
+    return createJobRoute(await cluster.getKubectlOptions(), await resolveOutput(outputs.managementToken), {
+      image: await resolveOutput(pulumi.output(image.name)),
+      serverUrls: alias ? [alias.url] : await resolveOutput(outputs.serverUrls),
+      caCertificate: await resolveOutput(outputs.caCertificate),
+      cluster: settings.cluster,
+      lifetimeSeconds: (settings.gate.waitMinutes + 5) * 60,
+      pod: {
+        serviceAccountName: await resolveOutput(account.metadata.name),
+        imagePullSecrets: image.pullSecrets.map((name) => ({ name })),
+        tolerations: listNamedTolerations(settings),
+        affinity: { nodeAffinity: buildNodeAffinity() },
+        // The servers accept traffic from the node network, but not from the pod network.
+        hostNetwork: true,
+        dnsPolicy: "ClusterFirstWithHostNet",
+        hostAliases: alias?.hostAliases,
+      },
+    });
+  }
+
+  return { ...describeServers(settings, outputs), openRoute, dependsOn: [account] };
+}
+
+/** Certificates from `consul tls cert create` have a name that is not in DNS, and lack the server's IP address. */
+function getServerAlias({ servers, datacenter }: Settings): { url: string; hostAliases: object[] } | undefined {
+  if (servers?.platform !== "existing") return undefined;
+
+  const { port, serverName } = resolveServerApi(servers, datacenter);
+  if (serverName === undefined) return undefined;
+
+  const hostAliases = servers.addresses.map((ip) => ({ ip, hostnames: [serverName] }));
+  return { url: `https://${serverName}:${port}`, hostAliases };
+}
+
+/** Leaves out a toleration of every taint, with which the scheduler could choose a node that is NotReady. */
+export function listNamedTolerations({ agents }: Settings): object[] {
+  if (agents?.platform !== "kubernetes") return [];
+
+  const tolerations = [...agents.tolerations, ...agents.controller.tolerations];
+  return tolerations.filter(({ key = "" }) => key !== "" && !key.startsWith("node.kubernetes.io/"));
+}
+
+function describeServers(
+  { gate }: Settings,
+  { serverUrls, caCertificate, managementToken }: ServerOutputs,
+): Pick<TokenServers, "waitMinutes" | "tokenDigest"> & { identity: pulumi.Output<ServerIdentity> } {
+  return {
+    waitMinutes: gate.waitMinutes,
+    identity: pulumi.output({ serverUrls, caCertificate }),
+    tokenDigest: pulumi.secret(managementToken.apply(shortDigest)),
+  };
+}
+
+/** Only an object in a real cluster has a UID. @throws if `--target` or `--exclude` has kept it from being created */
+async function isLive(object: KubernetesObject): Promise<boolean> {
+  const metadata = (await resolveIfKnown(object.metadata)) as { uid?: string } | undefined;
+  if (metadata !== undefined) return metadata.uid !== undefined;
+
+  throw new Error(`cannot apply ACL tokens without ${await resolveOutput(object.urn)}. Include it in this update`);
+}
