@@ -73,7 +73,7 @@ export function getNodeRootfs(): Promise<string> {
  */
 export function getImageRootfs(): Promise<string> {
   const packages =
-    "base-files,busybox,curl,jq,libnginx-mod-http-js,libstdc++6,netbase,netcat-traditional,nginx,openssl";
+    "base-files,busybox,curl,jq,libatomic1,libnginx-mod-http-js,libstdc++6,netbase,netcat-traditional,nginx,openssl";
   return buildRootfs("BusyBox", "trixie", [...commonArgs, "--variant=extract", `--include=${packages}`]);
 }
 
