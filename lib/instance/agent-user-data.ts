@@ -89,17 +89,18 @@ function buildAgentFiles(agent: AgentInstanceConfig): ConsulFile[] {
   const node = addSweepScript(baseNode, layout);
 
   const files = [
+    // It comes first, so that the functions that the shell scripts share are within gzip's window of each other.
+    publicFile(
+      `${scriptDir}/agent_plan.py`,
+      "0644",
+      stripComments(readProgramFile(__dirname, "../host/vm-agent/agent_plan.py")),
+    ),
     ...node.files,
     scriptFile("host/shared/install.sh"),
     scriptFile("host/vm-agent/identity.sh"),
     scriptFile("host/vm-agent/agent-ready.sh"),
     scriptFile("host/vm-agent/agent-rollback.sh"),
     scriptFile("host/vm-agent/agent-boot-guard.sh"),
-    publicFile(
-      `${scriptDir}/agent_plan.py`,
-      "0644",
-      stripComments(readProgramFile(__dirname, "../host/vm-agent/agent_plan.py")),
-    ),
     buildMirrorFile(agent),
     ...buildAgentUnits(version, config.retryJoin[0] ?? "", [...getCommandWrapper(node), ...node.command]),
   ];

@@ -35,6 +35,7 @@ inspect_machine() {
     [ -n "$(list_user_files)" ] || return 0
   else
     action=install
+    if is_boothook; then action=install-at-boot; fi
     [ -n "$(ls -A "$etc")$(read_agent_arguments)" ] || return 0
   fi
 

@@ -1,16 +1,52 @@
-# agent_plan.py install|update STAGE ETC: checks the configuration files that a VM's owner wrote, and plans the
-# takeover of an agent that we did not install. Reads that agent's arguments from stdin, one per line. Prints notes for
-# the operator, and writes only to STAGE:
+# agent_plan.py install|install-at-boot|update STAGE ETC: checks the configuration files that a VM's owner wrote, and
+# plans the takeover of an agent that we did not install. Reads that agent's arguments from stdin, one per line. Prints
+# notes for the operator, and writes only to STAGE:
 #   takeover   the old data directory, the node ID to keep and the old node name, one per line. Absent without an agent
 #   remove     the files in ETC that configure the old agent
-#   list       gains a file for the definitions in each of those, and in each file outside ETC
+#   list       gains a file for kept settings, and one for the definitions in each of those and in each file outside ETC
 import json
 import os
 import re
+import subprocess
 import sys
-from typing import Dict, List, NamedTuple
+from typing import Any, Dict, List, NamedTuple, Tuple
 
 DEFINITIONS = {"service", "services", "check", "checks", "watches", "node_meta"}
+
+# The settings that a flag overrides, or adds to.
+FLAGS = {
+    "advertise": "advertise_addr",
+    "alt-domain": "alt_domain",
+    "bind": "bind_addr",
+    "client": "client_addr",
+    "data-dir": "data_dir",
+    "dns-port": "ports.dns",
+    "domain": "domain",
+    "grpc-port": "ports.grpc",
+    "grpc-tls-port": "ports.grpc_tls",
+    "http-port": "ports.http",
+    "https-port": "ports.https",
+    "log-file": "log_file",
+    "node": "node_name",
+    "node-id": "node_id",
+    "recursor": "recursors",
+}
+LISTS = ("recursors", "telemetry.dogstatsd_tags")
+
+# Settings that the machine's programs may depend on, and that the new agent can have too.
+KEPT = re.compile(
+    r"recursors$|ui_config\.enabled$|http_config\.response_headers\.|telemetry\.((dog)?statsd|statsite)_"
+    r"|limits\.(kv_max_value_size|txn_max_req_len)$"
+)
+
+# Settings that are checked one by one, or that make the agent a member of its cluster.
+REPLACED = re.compile(
+    r"(acl|addresses|advertise_addr|alt_domain|auto_encrypt|bind_addr|ca|cert_file|client_addr|connect|data_dir"
+    r"|(primary_)?datacenter|domain|encrypt|key_file|node|ports|retry|server|start_join|tls|verify)([._]|$)|ui$"
+)
+
+PORTS = {"dns": 8600, "http": 8500, "https": -1, "grpc": -1, "grpc_tls": -1}
+WILDCARDS = ("0.0.0.0", "::", "[::]")
 
 # The tokens of HCL, which include those of JSON.
 TOKEN = re.compile(
@@ -22,6 +58,9 @@ TOKEN = re.compile(
 
 # A top-level key with its value. `text` is the source of both.
 Entry = NamedTuple("Entry", [("key", str), ("tokens", List[str]), ("text", str)])
+
+# Values by their dotted path, in lower case.
+Settings = Dict[str, Any]
 
 
 def read(path: str) -> str:
@@ -78,9 +117,50 @@ def parse_files(paths: List[str]) -> Dict[str, List[Entry]]:
     return {path: parse(read(path), path) for path in paths}
 
 
-# Returns the last token of each setting, which is the value of a simple one. Later files win.
-def merge_settings(files: Dict[str, List[Entry]]) -> Dict[str, str]:
-    return {entry.key: entry.tokens[-1].strip('"') for entries in files.values() for entry in entries}
+def to_value(token: str) -> Any:
+    try:
+        return json.loads(token)
+    except ValueError:
+        return token.strip('"')
+
+
+# Returns each simple value with its path. The items of a list have the same path.
+def list_values(tokens: List[str]) -> List[Tuple[str, Any]]:
+    values = []
+    parents = [""]
+    path = ""
+    for token, following in zip(tokens, tokens[1:] + [""]):
+        if token in ("{", "["):
+            parents.append(path)
+        elif token in ("}", "]"):
+            parents.pop()
+            path = parents[-1]
+        elif token in ("=", ":", ","):
+            continue
+        elif following in ("=", ":", "{"):
+            path += "." + to_key(token)
+        else:
+            values.append((path[1:], to_value(token)))
+            path = parents[-1]
+    return values
+
+
+def set_value(settings: Settings, key: str, value: Any) -> None:
+    settings[key] = settings.get(key, []) + [value] if key in LISTS else value
+
+
+# Later files win.
+def merge_settings(files: Dict[str, List[Entry]]) -> Settings:
+    settings: Settings = {}
+    for entries in files.values():
+        for entry in entries:
+            for key, value in list_values(entry.tokens) if entry.key not in DEFINITIONS else []:
+                set_value(settings, key, value)
+    return settings
+
+
+def is_true(value: Any) -> bool:
+    return value in (True, "true")
 
 
 def get_flag_values(arguments: List[str], *names: str) -> List[str]:
@@ -134,7 +214,7 @@ def check_stored_checks(data_dir: str) -> None:
 
 
 # Empty if the node's name is unknown. The servers reject a known ID under a new name, unless the old agent has left.
-def find_node_id(settings: Dict[str, str]) -> str:
+def find_node_id(settings: Settings) -> str:
     if "$" in settings["node_name"]:
         return ""
     path = os.path.join(settings.get("data_dir", ""), "node-id")
@@ -158,9 +238,7 @@ def stage_definitions(source: str, entries: List[Entry], stage: str, etc: str) -
     return path
 
 
-def plan_files(files: Dict[str, List[Entry]], stage: str, etc: str) -> None:
-    has_acls = json.loads(read(stage + etc + "/consul.json"))["acl"]["enabled"]
-
+def plan_files(files: Dict[str, List[Entry]], has_acls: bool, stage: str, etc: str) -> None:
     for path, entries in files.items():
         definitions = [entry for entry in entries if entry.key in DEFINITIONS]
         is_in_etc = os.path.dirname(path) == etc
@@ -179,16 +257,150 @@ def plan_files(files: Dict[str, List[Entry]], stage: str, etc: str) -> None:
             print("warning: a service in %s has no token, so the servers may reject it and its health" % target)
 
 
-def plan_installation(arguments: List[str], stage: str, etc: str) -> None:
+# Returns the first address of this machine that `ip` prints.
+def find_address(*arguments: str) -> str:
+    output = subprocess.run(["ip", "-4", *arguments], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL).stdout
+    match = re.search(r" (?:src|inet) ([\d.]+)", output.decode())
+    return match.group(1) if match else ""
+
+
+# Splits a list of addresses. A template stays as it is, unless it is one of the two that are common.
+def list_addresses(text: str, host_address: str) -> List[str]:
+    addresses = []
+    for address in re.findall(r"{{.*?}}|\S+", text):
+        interface = re.fullmatch(r"{{\s*GetInterfaceIP\s+[\"`](.+)[\"`]\s*}}", address)
+        if interface:
+            address = find_address("address", "show", "dev", interface.group(1)) or address
+        addresses.append(host_address if re.fullmatch(r"{{\s*GetPrivateIP\s*}}", address) else address)
+    return addresses
+
+
+def get_port(old: Settings, protocol: str) -> str:
+    port = str(old.get("ports." + protocol, PORTS[protocol]))
+    return "" if port == "0" or port.startswith("-") else port
+
+
+def get_client_address(old: Settings, protocol: str) -> str:
+    return str(old.get("addresses." + protocol) or old.get("client_addr") or "127.0.0.1")
+
+
+def list_missing_domains(old: Settings, new: Settings) -> List[str]:
+    def list_domains(settings: Settings) -> List[str]:
+        return [str(settings.get(key, "")).strip(".").lower() for key in ("domain", "alt_domain")]
+
+    return sorted(set(list_domains(old)) - {"", "consul", *list_domains(new)})
+
+
+def has_default_token(old: Settings) -> bool:
+    path = os.path.join(old.get("data_dir", ""), "acl-tokens.json")
+    if is_true(old.get("acl.enable_token_persistence")) and os.path.isfile(path):
+        if re.search(r'"default":\s*"[^"]', read(path)):
+            return True
+    return bool(old.get("acl.tokens.default") or old.get("acl_token"))
+
+
+def list_lost_listeners(old: Settings, host_address: str) -> List[str]:
+    losses = []
+    for protocol, new_port in PORTS.items():
+        port = get_port(old, protocol)
+        if port and port != str(new_port):
+            losses.append("serves %s on port %s (ports.%s)" % (protocol.upper(), port, protocol))
+        elif port:
+            for address in list_addresses(get_client_address(old, protocol), host_address):
+                if address not in ("127.0.0.1", host_address, *WILDCARDS):
+                    losses.append("serves %s on %s (client_addr or addresses)" % (protocol.upper(), address))
+    return losses
+
+
+# Returns what the old agent offers its machine, and the new one cannot.
+def list_losses(old: Settings, new: Settings) -> List[str]:
+    # As in identity.sh.
+    host_address = find_address("route", "get", new.get("retry_join", "").split(":")[0])
+    losses = list_lost_listeners(old, host_address)
+
+    for address in list_addresses(old.get("advertise_addr") or old.get("bind_addr", ""), host_address):
+        if re.fullmatch(r"[\d.]+", address) and address not in (host_address, *WILDCARDS):
+            losses.append("has the address %s in the catalog (advertise_addr or bind_addr)" % address)
+
+    domains = list_missing_domains(old, new)
+    if len(domains) > (0 if new.get("alt_domain") else 1):
+        losses.append("serves the domains %s (domain and alt_domain)" % ", ".join(domains))
+
+    if new["acl.enabled"] and has_default_token(old):
+        losses.append("has a default token for programs that send none (acl.tokens.default or acl-tokens.json)")
+
+    limit = "limits.http_max_conns_per_client"
+    if int(old.get(limit, 0)) > int(new.get(limit, 0)) > 0:
+        losses.append("allows %s connections for each client (%s, also in agents.extraConfig)" % (old[limit], limit))
+
+    return losses
+
+
+def check_losses(old: Settings, new: Settings, is_boot: bool) -> None:
+    losses = list_losses(old, new)
+    if not losses:
+        return
+
+    message = "unlike the new agent, the previous one\n- %s\n" % "\n- ".join(losses)
+    # Nobody watches a boot, and a rejection would leave each instance of a scaling group outside the cluster. Losing
+    # the machine's resolver is worse than that.
+    if is_boot and get_port(old, "dns") != "53":
+        print("warning: " + message + "Move whatever depends on this (docs/operations/vm-agents.md)")
+    else:
+        sys.exit(
+            message + "Move whatever depends on this, remove the settings from that agent, and run this again "
+            "(docs/operations/vm-agents.md)"
+        )
+
+
+def select_kept_settings(old: Settings, new: Settings) -> Settings:
+    kept = {key: value for key, value in old.items() if KEPT.match(key)}
+    if is_true(old.get("ui")):
+        kept["ui_config.enabled"] = True
+    for domain in list_missing_domains(old, new):
+        kept["alt_domain"] = domain
+    for protocol in ("dns", "http"):
+        if get_port(old, protocol) and get_client_address(old, protocol) in WILDCARDS:
+            kept["addresses." + protocol] = get_client_address(old, protocol)
+
+    return {key: value for key, value in kept.items() if key not in new}
+
+
+def plan_settings(old: Settings, new: Settings, stage: str, etc: str) -> None:
+    kept = select_kept_settings(old, new)
+    if kept:
+        config: Dict[str, Any] = {}
+        for key, value in kept.items():
+            # The name of a header may have a dot.
+            *blocks, name = key.split(".", 2)
+            parent = config
+            for block in blocks:
+                parent = parent.setdefault(block, {})
+            parent[name] = value
+
+        # Consul loads it first, so a setting that the stack gets later takes precedence.
+        path = etc + "/00-previous-agent.json"
+        append(stage + path, json.dumps(config, indent=2) + "\n")
+        append(stage + "/list", path + " 0640 consul\n")
+        print("these settings continue in %s: %s" % (path, ", ".join(sorted(kept))))
+
+    dropped = [key for key in sorted(old) if key not in kept and old[key] != new.get(key) and not REPLACED.match(key)]
+    if dropped:
+        print("warning: these settings are not kept: %s. Use agents.extraConfig for any you need" % ", ".join(dropped))
+
+
+def plan_installation(arguments: List[str], is_boot: bool, stage: str, etc: str) -> None:
     sources = [etc] + get_flag_values(arguments, "config-dir", "config-file")
     sources = [etc if os.path.realpath(source) == os.path.realpath(etc) else source for source in sources]
     files = parse_files([path for source in sources for path in list_config_files(source)])
     files["hcl-flag"] = parse("\n".join(get_flag_values(arguments, "hcl")), "the agent's -hcl flag")
 
     settings = {"node_name": os.uname().nodename, **merge_settings(files)}
-    for flag, key in (("data-dir", "data_dir"), ("node", "node_name"), ("node-id", "node_id")):
+    for flag, key in FLAGS.items():
         for value in get_flag_values(arguments, flag):
-            settings[key] = value
+            set_value(settings, key, value)
+    for value in get_flag_values(arguments, "ui"):
+        settings["ui"] = value != "false"
     data_dir = settings.get("data_dir", "")
 
     overwrites_files = any(os.path.exists(stage + etc + "/" + name) for name in os.listdir(etc))
@@ -196,7 +408,7 @@ def plan_installation(arguments: List[str], stage: str, etc: str) -> None:
         return check_update(stage, etc)
 
     has_server_flag = any(value != "false" for value in get_flag_values(arguments, "server"))
-    if has_server_flag or settings.get("server") == "true":
+    if has_server_flag or is_true(settings.get("server")):
         sys.exit("this machine is a Consul server")
     if arguments and (not data_dir or "$" in data_dir):
         sys.exit("cannot find the data directory of consul.service. Start it, or set data_dir in a file in " + etc)
@@ -206,7 +418,10 @@ def plan_installation(arguments: List[str], stage: str, etc: str) -> None:
     if data_dir:
         check_stored_checks(data_dir)
 
-    plan_files(files, stage, etc)
+    new_settings = merge_settings(parse_files([stage + etc + "/consul.json"]))
+    check_losses(settings, new_settings, is_boot)
+    plan_settings(settings, new_settings, stage, etc)
+    plan_files(files, new_settings["acl.enabled"], stage, etc)
     lines = [data_dir and os.path.abspath(data_dir), find_node_id(settings), settings["node_name"]]
     append(stage + "/takeover", "\n".join(lines) + "\n")
 
@@ -215,16 +430,16 @@ def check_update(stage: str, etc: str) -> None:
     user_files = [path for path in list_config_files(etc) if not os.path.exists(stage + path)]
     files = parse_files(sorted(user_files + list_config_files(stage + etc), key=os.path.basename))
     settings = merge_settings(files)
-    if "true" not in (settings.get("enable_script_checks"), settings.get("enable_local_script_checks")):
+    if not is_true(settings.get("enable_script_checks")) and not is_true(settings.get("enable_local_script_checks")):
         check_definitions(files)
 
 
 def main(action: str, stage: str, etc: str) -> None:
     arguments = [line for line in sys.stdin.read().splitlines() if line]
-    if action == "install":
-        plan_installation(arguments, stage, etc)
-    else:
+    if action == "update":
         check_update(stage, etc)
+    else:
+        plan_installation(arguments, action == "install-at-boot", stage, etc)
 
 
 main(*sys.argv[1:])

@@ -56,6 +56,9 @@ async function installPackagedAgent(vm: Machine, { agent, token }: AgentTestbed,
     "/etc/consul.d/consul.hcl": `datacenter = "${agent.config.datacenter}"
       data_dir = "/opt/consul"
       bind_addr = "${vm.address}"
+      client_addr = "0.0.0.0"
+      domain = "corp"
+      recursors = ["10.16.8.1"]
       retry_join = ${JSON.stringify(agent.config.retryJoin)}
       encrypt = "${agent.secrets.gossipKeys[0]}"
       auto_encrypt { tls = true }
@@ -176,6 +179,14 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
       );
     });
 
+    it("leaves it running if it serves DNS on port 53", async () => {
+      await writeFiles(vm, { "/etc/consul.d/dns.hcl": 'ports { dns = 53 }\nrecursors = ["10.16.8.1"]' });
+
+      await assertRejected(agent, /serves DNS on port 53[^]*nothing was changed/).finally(() =>
+        vm.run("rm /etc/consul.d/dns.hcl"),
+      );
+    });
+
     itInFullRun("leaves it running if the configuration is invalid", () =>
       assertRejected(withConfig(agent, { extraConfig: { dns_config: { node_ttl: "30" } } }), /invalid.*node_ttl/),
     );
@@ -186,16 +197,20 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
 
     itInFullRun("brings it back if the new agent exits", assertRolledBack);
 
-    itInFullRun("brings it back if a service depends on its default token", async () => {
-      const config = { acl: { tokens: { default: getTestbed().token } }, service: { name: "redis" } };
+    itInFullRun("brings it back if a service depends on a default token that was set through the API", async () => {
+      const { token } = getTestbed();
+      // The script rejects a default token in a file.
+      const setToken = `curl -sSf -X PUT -H 'X-Consul-Token: ${token}' -d '{"Token":"${token}"}' ${api}/agent/token/default`;
       const checkRedis = `curl -sSf ${api}/catalog/service/redis | grep ${vm.name}`;
-      await writeFiles(vm, { "/etc/consul.d/redis.json": JSON.stringify(config) });
+      await writeFiles(vm, { "/etc/consul.d/redis.json": JSON.stringify({ service: { name: "redis" } }) });
       await vm.run("systemctl restart consul");
+      await vm.waitUntil(setToken);
       await vm.waitUntil(checkRedis);
 
       const { stderr } = await runUserData(vm, agent);
 
       match(stderr, /did not return to the catalog: redis\. Give each a token[^]*rolled back/);
+      await vm.waitUntil(setToken);
       await vm.waitUntil(checkRedis);
       await vm.run("rm /etc/consul.d/redis.json && systemctl restart consul");
       await vm.waitUntil(`curl -sSf ${api}/catalog/node/${name} | grep orders | grep -v redis`);
@@ -226,6 +241,16 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
       for (const service of services) {
         await server.waitUntil(`curl -sSf ${api}/health/service/${service}?passing | grep ${vm.name}`);
       }
+    });
+
+    it("keeps its addresses, its domain and its recursors", async () => {
+      const curl = `curl -sSf --noproxy '*' -H 'X-Consul-Token: ${getTestbed().token}'`;
+
+      const self = await vm.run(`${curl} http://172.17.0.1:8500/v1/agent/self`);
+
+      const { DNSAltDomain, DNSRecursors } = (JSON.parse(self) as { DebugConfig: Record<string, unknown> }).DebugConfig;
+      deepEqual({ DNSAltDomain, DNSRecursors }, { DNSAltDomain: "corp", DNSRecursors: ["10.16.8.1"] });
+      await vm.waitUntil("getent ahostsv4 consul.service.consul");
     });
 
     itInFullRun("is found by every lookup for five minutes after that", async function () {

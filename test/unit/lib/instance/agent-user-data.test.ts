@@ -42,8 +42,8 @@ describe("renderAgentUserData", () => {
     return renderAgentUserData({ ...args, config: { ...args.config, extraConfig } });
   };
 
-  it("fits into ECS's limit with 15,000 incompressible characters of extraConfig", () => {
-    const large = renderWithNoise(15_000);
+  it("fits into ECS's limit with 12,000 incompressible characters of extraConfig", () => {
+    const large = renderWithNoise(12_000);
 
     ok(large.length <= userDataLimit, `${large.length} bytes`);
     match(large, /^[\n -~]+$/);

@@ -1,4 +1,4 @@
-import { deepEqual, equal, match } from "assert/strict";
+import { deepEqual, doesNotMatch, equal, match } from "assert/strict";
 import { spawnSync } from "child_process";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "fs";
 import { dirname, join } from "path";
@@ -13,17 +13,19 @@ describe("agent_plan.py", () => {
   const oldConfig = { "etc/consul.hcl": 'data_dir = "data"\nnode_name = "DB-1"\n', "data/node-id": "the-id" };
   const mysql = '{"service": {"name": "mysql", "token": "t"}}';
 
-  function plan(files: Readonly<Record<string, string>>, args: readonly string[] = []) {
+  const newConfig = { acl: { enabled: true }, limits: { http_max_conns_per_client: 400 }, retry_join: ["127.0.0.1"] };
+
+  function plan(files: Readonly<Record<string, string>>, args: readonly string[] = [], action = "install") {
     mkdirSync(etc);
     for (const [path, content] of Object.entries({
+      [`stage${etc}/consul.json`]: JSON.stringify(newConfig),
       ...files,
-      [`stage${etc}/consul.json`]: '{"acl":{"enabled":true}}',
     })) {
       mkdirSync(dirname(join(root, path)), { recursive: true });
       writeFileSync(join(root, path), content);
     }
 
-    const argv = ["-I", join(programDir, "lib/host/vm-agent/agent_plan.py"), "install", stage, etc];
+    const argv = ["-I", join(programDir, "lib/host/vm-agent/agent_plan.py"), action, stage, etc];
     return spawnSync("python3", argv, { cwd: root, input: args.join("\n"), encoding: "utf8" });
   }
 
@@ -88,6 +90,111 @@ describe("agent_plan.py", () => {
     plan({ "etc/consul.hcl": config.replaceAll("\n", "\r\n") });
 
     equal(readStaged(`${etc}/consul-services.hcl`), `${service}\n${checks}\n`);
+  });
+
+  describe("with what the old agent offers its machine", () => {
+    const keptFile = `${etc}/00-previous-agent.json`;
+    const planWith = (config: string, ...args: string[]) => plan({ ...oldConfig, "etc/old.hcl": config }, args);
+
+    const kept = [
+      ['recursors = ["10.0.0.2", "10.0.0.3"]', { recursors: ["10.0.0.2", "10.0.0.3"] }],
+      ['domain = "corp."', { alt_domain: "corp" }],
+      ['client_addr = "0.0.0.0"', { addresses: { dns: "0.0.0.0", http: "0.0.0.0" } }],
+      ['client_addr = "0.0.0.0"\nports { dns = -1 }', { addresses: { http: "0.0.0.0" } }],
+      ['addresses = { dns = "[::]" }', { addresses: { dns: "[::]" } }],
+      ["ui = true", { ui_config: { enabled: true } }],
+      ['telemetry { dogstatsd_addr = "localhost:8125" }', { telemetry: { dogstatsd_addr: "localhost:8125" } }],
+      ['http_config { response_headers { "A.b" = "*" } }', { http_config: { response_headers: { "a.b": "*" } } }],
+      ["limits { kv_max_value_size = 1048576 }", { limits: { kv_max_value_size: 1_048_576 } }],
+    ] as const;
+    for (const [config, expected] of kept) {
+      it(`keeps ${config.replace("\n", ", ")}`, () => {
+        planWith(config);
+
+        deepEqual(JSON.parse(readStaged(keptFile)), expected);
+      });
+    }
+
+    it("keeps the recursors of every file and flag", () => {
+      plan({ ...oldConfig, "etc/dns.json": '{"Recursors": ["10.0.0.2"]}' }, ["agent", "-recursor", "10.0.0.3"]);
+
+      deepEqual(JSON.parse(readStaged(keptFile)), { recursors: ["10.0.0.2", "10.0.0.3"] });
+    });
+
+    it("prefers the stack's settings", () => {
+      const config = JSON.stringify({ ...newConfig, recursors: ["10.0.0.9"], alt_domain: "corp" });
+      const old = 'recursors = ["10.0.0.2"]\ndomain = "corp"';
+
+      equal(plan({ ...oldConfig, "etc/old.hcl": old, [`stage${etc}/consul.json`]: config }).status, 0);
+      equal(existsSync(join(stage, keptFile)), false);
+    });
+
+    it("accepts the new agent's own ports and addresses, also if a flag overrides a file", () => {
+      const config = `ports { dns = 53, http = 8500, https = -1, grpc = 0 }
+        client_addr = "127.0.0.1 {{ GetInterfaceIP \\"lo\\" }} {{GetPrivateIP}}"
+        bind_addr = "0.0.0.0"
+        acl { tokens { default = "" } }`;
+
+      const { status, stdout } = planWith(config, "agent", "-dns-port=8600");
+
+      equal(status, 0);
+      doesNotMatch(stdout, /warning/);
+    });
+
+    it("names the other settings that it does not keep, without their values", () => {
+      const { stdout } = planWith('log_file = "/var/log/x"\ndns_config { only_passing = false }\nencrypt = "secret"');
+
+      match(stdout, /warning: .* not kept: dns_config\.only_passing, log_file\./);
+    });
+
+    const lost = [
+      ['ports { dns = 53 }\nrecursors = ["10.0.0.2"]', [], /serves DNS on port 53 \(ports\.dns\)/],
+      ["", ["agent", "-dns-port", "53"], /serves DNS on port 53/],
+      ["ports = [{ http = 80 }]", [], /serves HTTP on port 80 /],
+      ["ports { https = 8501, grpc = 8502 }", [], /HTTPS on port 8501[^]*GRPC on port 8502/],
+      ['client_addr = "127.0.0.1 169.254.1.1"', [], /serves HTTP on 169\.254\.1\.1/],
+      ['addresses { http = "unix:///run/consul.sock" }', [], /serves HTTP on unix:/],
+      ["", ["agent", '-client={{ GetInterfaceIP "missing0" }}'], /serves DNS on \{\{ GetInterfaceIP "missing0" }}/],
+      ['advertise_addr = "192.0.2.1"', [], /has the address 192\.0\.2\.1/],
+      ['domain = "a"\nalt_domain = "b"', [], /serves the domains a, b/],
+      ['acl { tokens { default = "secret" } }', [], /has a default token/],
+      ['acl_token = "secret"', [], /has a default token/],
+      ["limits { http_max_conns_per_client = 5000 }", [], /allows 5000 connections/],
+    ] as const;
+    for (const [config, args, message] of lost) {
+      it(`rejects ${config.replace("\n", ", ")}${args.join(" ")}`, () => {
+        const { status, stderr } = planWith(config, ...args);
+
+        match(stderr, message);
+        doesNotMatch(stderr, /secret/);
+        equal(status, 1);
+      });
+    }
+
+    it("rejects a default token that the agent has stored", () => {
+      const files = {
+        "etc/a.hcl": "acl { enable_token_persistence = true }",
+        "data/acl-tokens.json": '{"default":"t"}',
+      };
+
+      match(plan({ ...oldConfig, ...files }).stderr, /has a default token/);
+    });
+
+    const planAtBoot = (config: string) => plan({ ...oldConfig, "etc/old.hcl": config }, [], "install-at-boot");
+
+    it("only warns at boot", () => {
+      const { status, stdout } = planAtBoot("ports { grpc = 8502 }");
+
+      match(stdout, /warning: [^]*GRPC on port 8502/);
+      equal(status, 0);
+    });
+
+    it("rejects DNS on port 53 even at boot", () => {
+      const { status, stderr } = planAtBoot("ports { dns = 53 }");
+
+      match(stderr, /serves DNS on port 53/);
+      equal(status, 1);
+    });
   });
 
   const storedCheck = '{"Check": {"CheckID": "disk"}, "ChkType": {"ScriptArgs": ["df"]}}';
