@@ -15,6 +15,8 @@ const common: Variables = {
   [`${discovery}_HEALTHCHECKCRITICALTIMEOUT`]: "72h",
   SPRING_CLOUD_LOADBALANCER_CACHE_TTL: "2s",
   RIBBON_SERVERLISTREFRESHINTERVAL: "2000",
+  // On WebFlux, version 5 gives up on a request after 10 s, and then skips the remaining folders.
+  SPRING_CLOUD_CONSUL_CONFIG_WATCH_WAITTIME: "5",
   MANAGEMENT_HEALTH_CONSUL_ENABLED: "false",
   SPRING_CLOUD_DISCOVERY_CLIENT_HEALTHINDICATOR_ENABLED: "false",
   // Since 3.1, Spring Boot exits if a health group names an indicator that is off.

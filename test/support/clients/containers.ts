@@ -44,6 +44,7 @@ export function describeSpringGateway(build: string, address: string): Container
     env: {
       SERVER_ADDRESS: address,
       SPRING_APPLICATION_NAME: "gateway",
+      SPRING_CLOUD_CONSUL_CONFIG_ENABLED: "false",
       SPRING_CLOUD_CONSUL_DISCOVERY_IPADDRESS: address,
     },
   };

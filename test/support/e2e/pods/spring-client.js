@@ -11,6 +11,7 @@ const name = env.SPRING_APPLICATION_NAME ?? "orders";
 const instanceId = getSetting("INSTANCEID") ? `${name}-${env.POD_IP.replaceAll(".", "-")}-8080` : name;
 const ttl = getSetting("HEARTBEAT_ENABLED") === "true" ? getSetting("HEARTBEAT_TTL") : undefined;
 const configFolders = [`config/${name}/`, "config/application/"];
+const configWaitSeconds = Number(env.SPRING_CLOUD_CONSUL_CONFIG_WATCH_WAITTIME ?? 55);
 
 /** The JDK's client offers HTTP/2 in every request. */
 const jdkHeaders = {
@@ -111,7 +112,7 @@ class SpringClient {
   }
 
   async watchConfig() {
-    for (const folder of configFolders) await this.#watch(`kv/${folder}`, "?recurse&", 55);
+    for (const folder of configFolders) await this.#watch(`kv/${folder}`, "?recurse&", configWaitSeconds);
   }
 
   /** Runs the watches and the heartbeat until the process exits. */
