@@ -111,7 +111,7 @@ export const kubernetesServers = z.strictObject({
   nodeSelector: stringMap("a map of node labels")
     .default({})
     .describe("Node selector of the server pods. By default they can run on any node."),
-  tolerations: tolerations.default([]).describe("Tolerations of the server pods."),
+  tolerations: tolerations.default([]).describe("Tolerations of the server pods and the snapshot pods."),
   priorityClassName: text("a PriorityClass name")
     .default("system-cluster-critical")
     .describe("PriorityClass of the server pods. Protects them from eviction if a node runs out of resources."),

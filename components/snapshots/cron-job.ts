@@ -86,6 +86,7 @@ export function createSnapshotCronJob(
     ],
     spec: {
       restartPolicy: "Never",
+      tolerations: servers.tolerations.length > 0 ? [...servers.tolerations] : undefined,
       serviceAccountName: bucket && createServiceAccount(component, snapshotServiceAccount),
     },
   });

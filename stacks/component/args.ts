@@ -535,7 +535,7 @@ export interface ConsulClusterArgs {
           [k: string]: string;
         };
         /**
-         * Tolerations of the server pods.
+         * Tolerations of the server pods and the snapshot pods.
          */
         tolerations?: {
           key?: string;
