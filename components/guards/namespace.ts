@@ -2,6 +2,7 @@
 // turn has come, which is after the servers have restarted.
 import { ClusterState } from "../../lib/update/cluster-state";
 import { formatBlockingWarning, formatNamespaceProblem } from "../../lib/update/guards/missing-namespace";
+import { storedOutputsName } from "../../lib/update/resource-names";
 import { groupBy } from "../../lib/util/collections";
 import { shellQuote } from "../../lib/util/escape";
 import { Settings } from "../../settings";
@@ -25,6 +26,9 @@ interface NamespaceUse {
 /** Such a program waits for its token, and would then fail to create a namespace that exists. */
 const ownerAdvice =
   ". If an application's Pulumi program declares it, replace that Namespace resource with a NamespacePatch";
+
+/** The servers depend on this resource, which is new in the first update with `exportSecrets: false`. */
+const storedOutputsTarget = `**::${storedOutputsName}`;
 
 /**
  * Rejects an update that would write to a namespace that does not exist. Other updates, and previews, only warn.
@@ -70,7 +74,8 @@ async function checkNamespaces(cluster: ClusterAccess, state: ClusterState, chan
 
   const target = getServersTarget(settings);
   if (target !== undefined && ![...unusable.keys()].some((name) => holdsServers(name, settings))) {
-    errors.push(`To repair a server until then, update only the servers: \`pulumi up --refresh --target '${target}'\``);
+    const command = `pulumi up --refresh --target '${target}' --target '${storedOutputsTarget}'`;
+    errors.push(`To repair a server until then, update only the servers: \`${command}\``);
   }
   throw new Error(errors.join("\n"));
 }
@@ -86,7 +91,7 @@ function updatesOnlyServers(settings: Settings): boolean {
   const targets = readFlagValues(cli, "--target", "t");
   if (targets.length === 0 || readFlag(cli, "--target-dependents")) return false;
 
-  return targets.every((target) => target === getServersTarget(settings));
+  return targets.every((target) => target === getServersTarget(settings) || target === storedOutputsTarget);
 }
 
 function holdsServers(namespace: string, { servers, cluster }: Settings): boolean {

@@ -3,6 +3,7 @@ import { createNamespacePreflight } from "../../../../components/guards/namespac
 import { getRun } from "../../../../components/pulumi/run";
 import type { StoredResource } from "../../../../lib/update/cluster-state";
 import { listNamespaceFailures } from "../../../../policy/namespaces";
+import { buildServers } from "../../../support/engine/ecs-project";
 import {
   describeResource,
   describeState,
@@ -23,8 +24,8 @@ describe("the preflight of the applications' namespaces", () => {
   ];
   const error = /the namespace shop in consul:apps does not exist/;
 
-  function check(resources: readonly StoredResource[], app: object = {}): Promise<void> {
-    const settings = parseAgentSettings({ apps: [{ name: "orders", namespace: "shop", ...app }] });
+  function check(resources: readonly StoredResource[], app: object = {}, changes: object = {}): Promise<void> {
+    const settings = parseAgentSettings({ apps: [{ name: "orders", namespace: "shop", ...app }], ...changes });
     // Otherwise it would wait for the program to create the namespace.
     const access = cluster.access({ ...settings, gate: { ...settings.gate, waitMinutes: 0 } });
     return runPreflight(createNamespacePreflight(access), describeState(resources));
@@ -78,5 +79,14 @@ describe("the preflight of the applications' namespaces", () => {
   it("rejects a refresh, after which the update would recreate the objects", async () => {
     await startRun("up", "--refresh");
     await rejects(check(deployed), error);
+  });
+
+  it("passes the repair of a server that it advises, which also stores the outputs", async () => {
+    const withServers = { serversStack: undefined, servers: buildServers("abc") };
+    const flags = "--refresh --target '**:EcsServers**' --target '**::consul-outputs'";
+    await rejects(check([], {}, withServers), ({ message }: Error) => message.endsWith(`\`pulumi up ${flags}\``));
+
+    await startRun("up", ...flags.replaceAll("'", "").split(" "));
+    await check([], {}, withServers);
   });
 });
