@@ -2,41 +2,51 @@
 // `--exclude-protected`, it keeps only what a protected resource depends on. So one protected resource has to depend on
 // all the others.
 import * as pulumi from "@pulumi/pulumi";
+import { getName } from "../../lib/update/cluster-state";
 import { deletionProtectionSuffix } from "../../lib/update/resource-names";
-import { isUpdating } from "../lifecycle";
-import { readFlag } from "../pulumi/operation";
+import { formatNames } from "../../lib/util/names";
+import { parseUrn } from "../../lib/util/urn";
+import { createLog, isUpdating } from "../lifecycle";
+import { readFlag, usesPlan } from "../pulumi/operation";
 import { resolveIfKnown } from "../pulumi/resolve-output";
 import { DeclaredResource, getOperation, getRun } from "../pulumi/run";
+import { isSelected, isSelective } from "../pulumi/selection";
+import { exportStack } from "../pulumi/stack-state";
 import type { Scope } from "../scope";
+
+const stashType = "pulumi:index:Stash";
 
 /**
  * If any resource of the cluster is protected, makes a destroy delete none of them. Call this function last. It does
  * not see resources that a callback declares later, so another resource must depend on those.
  */
-export function protectFromDestroy({ name, opts }: Scope): void {
+export function protectFromDestroy({ name: cluster, opts }: Scope): void {
   // A refresh would store the dependencies of the current settings, and so drop resources that are still deployed.
   if (getOperation() === "refresh") return;
 
-  const declared = getRun().resources.filter(({ cluster }) => cluster === name);
+  const name = cluster + deletionProtectionSuffix;
+  const declared = getRun().resources.filter((resource) => resource.cluster === cluster);
   const isProtected = declared.some(({ protect }) => protect);
 
   // The Stash also exists without protection: an update can unprotect a resource, but cannot delete a protected one.
   // It still comes last then. Otherwise an update that fails would lift the protection, and with `--target`, the engine
   // would register the stored dependencies twice.
-  const dependsOn = listDependencies(declared).then((dependencies) => (isProtected ? dependencies : []));
-  new pulumi.Stash(
-    name + deletionProtectionSuffix,
-    { input: "" },
-    { ...opts, dependsOn, ...(isProtected && { protect: true }) },
-  );
+  const dependsOn = listDependencies(declared).then(async (dependencies) => {
+    await warnAboutKeptResources(name, declared);
+    return isProtected ? dependencies : [];
+  });
+  new pulumi.Stash(name, { input: "" }, { ...opts, dependsOn, ...(isProtected && { protect: true }) });
 }
 
 async function listDependencies(declared: readonly DeclaredResource[]): Promise<pulumi.Resource[]> {
   const dependencies = [];
-  for (const { resource } of declared) {
+  for (const { resource, type, protect } of declared) {
     const urn = await resolveIfKnown(resource.urn);
+    // Such a Stash refuses a destroy too, and its name says why. The engine would not reach it behind this one.
+    if (!urn || (type === stashType && protect)) continue;
+
     // In `dependsOn`, the SDK replaces a component with its children, but it passes on the URN of a DependencyResource.
-    if (urn && !(await mayBeSkipped(resource))) dependencies.push(new pulumi.DependencyResource(urn));
+    if (!(await mayBeSkipped(resource, urn))) dependencies.push(new pulumi.DependencyResource(urn));
   }
   return dependencies;
 }
@@ -48,9 +58,33 @@ async function listDependencies(declared: readonly DeclaredResource[]): Promise<
  * A resource that fails under `--continue-on-error` has no ID either. It stays a dependency, so that the engine skips the
  * Stash, which keeps the dependencies that it had.
  */
-async function mayBeSkipped(resource: pulumi.Resource): Promise<boolean> {
+async function mayBeSkipped(resource: pulumi.Resource, urn: string): Promise<boolean> {
   const { cli } = getRun();
-  if (!readFlag(cli, "--target", "t") && !readFlag(cli, "--exclude")) return false;
+  if (!isSelective(cli)) return false;
+  if (!pulumi.CustomResource.isInstance(resource)) return true;
+  if (await resolveIfKnown(resource.id)) return false;
 
-  return !pulumi.CustomResource.isInstance(resource) || (isUpdating() && !(await resolveIfKnown(resource.id)));
+  // In a preview, no new resource has an ID. Leaving them all out is harmless, unless a plan records the dependencies.
+  if (isUpdating() || !usesPlan(cli)) return true;
+  return !isSelected(cli, urn) && !readFlag(cli, "--target-dependents");
+}
+
+/** A Stash that an update leaves out keeps its stored dependencies, and the engine silently deletes none of those. */
+async function warnAboutKeptResources(name: string, declared: readonly DeclaredResource[]): Promise<void> {
+  const { cli } = getRun();
+  if (getOperation() !== "update" || !isSelective(cli)) return;
+
+  // The update guard reports a state that cannot be read.
+  const state = await exportStack().catch(() => []);
+  const stash = state.find((resource) => resource.type === stashType && getName(resource) === name);
+  const urns = new Set(await Promise.all(declared.map(({ resource }) => resolveIfKnown(resource.urn))));
+  const stored = stash?.dependencies ?? [];
+
+  const remaining = stored.filter((urn) => urns.has(urn));
+  const kept = stored.filter((urn) => !urns.has(urn) && isSelected(cli, urn));
+  if (stash === undefined || kept.length === 0 || isSelected(cli, stash.urn, remaining)) return;
+
+  const names = formatNames(kept.map((urn) => parseUrn(urn).name));
+  const fix = readFlag(cli, "--target", "t") ? `Add \`--target '**::${name}'\`, or run` : "Run";
+  createLog().warn(`this update does not delete ${names}, because it leaves out ${name}. ${fix} a full update`);
 }

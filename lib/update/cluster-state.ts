@@ -26,6 +26,7 @@ export interface StoredResource {
   readonly retainOnDelete?: boolean;
   readonly inputs?: Properties;
   readonly outputs?: Properties;
+  readonly dependencies?: readonly string[];
   /** The URNs of the resources from which each input was computed. */
   readonly propertyDependencies?: Readonly<Record<string, readonly string[] | null>>;
 }

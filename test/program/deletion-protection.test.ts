@@ -19,8 +19,8 @@ async function listResources(stack: string, change: Change): Promise<readonly Re
 }
 
 /** What the engine keeps for the sake of a resource: its parent, its provider and its dependencies, transitively. */
-function listKeptUrns(resources: readonly RegisteredResource[], name: string): Set<string> {
-  const kept = new Set(resources.filter((resource) => resource.name === name).map(({ urn }) => urn));
+function listKeptUrns(resources: readonly RegisteredResource[], names: readonly string[]): Set<string> {
+  const kept = new Set(resources.filter(({ name }) => names.includes(name)).map(({ urn }) => urn));
 
   for (const urn of kept) {
     const options = resources.find((resource) => resource.urn === urn)?.options;
@@ -36,7 +36,7 @@ describe("the protection from a destroy", () => {
   for (const [description, [stack, change]] of Object.entries(protectedStacks)) {
     it(`covers every resource of ${description}`, async () => {
       const resources = await listResources(stack, change);
-      const kept = listKeptUrns(resources, "consul-deletion-protection");
+      const kept = listKeptUrns(resources, ["consul-deletion-protection", "consul-tokens-to-revoke-first"]);
 
       deepEqual(
         {
