@@ -2,6 +2,7 @@
 // because an earlier release may have deployed them, and a ConsulCluster stores its arguments in the state.
 
 import { validatePolicy } from "../lib/consul/acl/rules";
+import { findInvalidValues } from "../lib/consul/config/values";
 import { parseQuantity } from "./kubernetes-values";
 import { expectedApiServer } from "./logins";
 import { defaultCacheCpuRequest } from "./node-cache";
@@ -27,6 +28,7 @@ export function rejectIneffectiveSettings(settings: ParsedSettings, report: Issu
     validatePrefixes(["agents", "cache", "keyPrefixes"], settings.agents.cache.keyPrefixes, report);
   }
 
+  validateExtraConfigValues(settings, report);
   validateApiServer(settings, report);
   validateCacheCpu(settings, report);
 }
@@ -43,6 +45,13 @@ function validatePrefixes(path: Path, prefixes: readonly string[], report: Issue
   for (const [i, prefix] of prefixes.entries()) {
     if (!/^\*+$|\$\{|\p{Cc}/u.test(prefix)) continue;
     report([...path, i], "must be a literal prefix: Consul expands no wildcard or variable. List each prefix");
+  }
+}
+
+function validateExtraConfigValues({ servers, agents }: ParsedSettings, report: IssueReporter): void {
+  for (const [name, block] of Object.entries({ servers, agents })) {
+    if (block === undefined || !("extraConfig" in block)) continue;
+    for (const { path, reason } of findInvalidValues(block.extraConfig)) report([name, "extraConfig", ...path], reason);
   }
 }
 

@@ -111,7 +111,7 @@ describe("the dev stack, with servers and agents in one Kubernetes cluster", fun
   it("names the nodes that reject a reload, and restarts no agent", async () => {
     const containers = await dev.listContainerIds("agent");
 
-    stacks.configure("dev", { "consul:agents": { extraConfig: { dns_config: { node_ttl: "soon" } } } });
+    stacks.configure("dev", { "consul:agents": { extraConfig: { dns_config: { unknown_key: true } } } });
     const [, rejected = ""] = /rejected the new settings(.*)/.exec(await stacks.upAndExpectFailure("dev")) ?? [];
 
     assert.ok(cluster.nodes.some(({ name }) => rejected.includes(name)));

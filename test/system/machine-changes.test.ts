@@ -370,8 +370,11 @@ describe("in-place updates of running servers", function () {
     for (const machine of machines) equal((await readRuntimeConfig(machine)).GossipLANGossipNodes, 4);
 
     const restartedPids = await readPids();
-    const invalidUpdate = up(withExtraConfig({ ...ttl, limits: { rpc_rate: "many" } }));
-    await rejects(invalidUpdate, /consul-1 .*the new Consul configuration is invalid and was not applied: .*rpc_rate/s);
+    const invalidUpdate = up(withExtraConfig({ ...ttl, limits: { unknown_key: 1 } }));
+    await rejects(
+      invalidUpdate,
+      /consul-1 .*the new Consul configuration is invalid and was not applied: .*unknown_key/s,
+    );
     deepEqual([await readBootIds(), await readPids()], [before, restartedPids]);
     await up({});
   });

@@ -21,10 +21,10 @@ describe("a change that crashes Consul, on instances in prod", function () {
 
   it("fails a first deployment with Consul's error, and the corrected update starts all servers", async () => {
     const { project } = stack;
-    editSettings(stack, { "servers.extraConfig.dns_config.node_ttl": "30" });
-    match(await project.expectFailure(project.up), /has Consul in a restart loop \(.*node_ttl.*invalid duration/);
+    const revert = editSettings(stack, { "servers.extraConfig.dns_config.unknown_key": true });
+    match(await project.expectFailure(project.up), /has Consul in a restart loop \(.*invalid config key.*unknown_key/);
 
-    editSettings(stack, { "servers.extraConfig.dns_config.node_ttl": "30s" });
+    revert();
     await project.expectSuccess(project.up);
 
     await assertSettled(stack);

@@ -177,7 +177,7 @@ export function testClusterChanges(getCluster: () => TestCluster): void {
     selectCluster({ ackClusterId });
 
     // No pod runs here. Without the first guard, removing the cache fails the update where Consul's validation would.
-    configure("consul:agents", { extraConfig: { gossip_lan: { probe_interval: "soon" } } });
+    configure("consul:agents", { extraConfig: { gossip_lan: { probe_interval: "2s" } } });
     const program = join(project.workDir, "components/guards/list.ts");
     writeFileSync(program, readFileSync(program, "utf8").replace("createCachePreflight(cluster)", "undefined"));
     match(await project.expectFailure(project.up), /would remove the node-local cache/);
