@@ -378,9 +378,18 @@ describe("the node-local cache, in front of scripted agents", function () {
 
     it("closes the connection for a folder or a file without a usable copy, because Spring ignores an error status", async () => {
       const denial = reply(403, "ACL not found");
+      const forKeysOnly =
+        (listener: RequestListener): RequestListener =>
+        (request, response) =>
+          (request.url?.startsWith("/v1/kv/") ? listener : noLeader)(request, response);
       const unusable = [denial, copy("expired", 3_600_001), copy('[{ "Session": "a" }]'), copy("x".repeat(2_000_000))];
 
-      for (local of [noLeader, reply(429), denial, ...unusable.map((stale) => survivor(stale))]) {
+      for (local of [
+        noLeader,
+        forKeysOnly(reply(429)),
+        forKeysOnly(denial),
+        ...unusable.map((stale) => survivor(stale)),
+      ]) {
         for (const path of [folder, "/v1/kv/config/orders.yml"]) await assert.rejects(call(path), closed, path);
       }
 
@@ -402,43 +411,143 @@ describe("the node-local cache, in front of scripted agents", function () {
 
   describe("with a new leader that has not applied a write", () => {
     const key = "/v1/kv/config/a";
-    const outdated = atIndex(5, "old");
-    const newLeader = byConsistency(outdated, atIndex(6, "new"));
+    const folder = "/v1/kv/config/a/?recurse";
+    const newLeader = byConsistency(atIndex(5, "", 404), atIndex(6, "new"));
 
-    async function writeKey(): Promise<void> {
-      local = reply(200, "true");
-      await put("kv/config/a");
+    it("reads keys, lists and watches consistently, through either agent and whatever is stored", async () => {
+      const queries = [
+        "",
+        "?raw",
+        "?keys",
+        "?leader",
+        "?cached",
+        "?index=1",
+        "/?recurse",
+        "/?recurse&wait=55s&index=5",
+      ];
+      for (const path of queries.map((query) => key + query)) {
+        for ([local, other] of [[newLeader, noLeader] as const, [noLeader, newLeader] as const]) {
+          assert.equal(await read(path), "new", path);
+        }
+      }
+    });
+
+    it("keeps the wait and the index of a watch, and the mode of a stale read or of another key", async () => {
+      local = ({ url }, response) => response.end(url);
+
+      assert.equal(await read(`${folder}&cached&wait=55s&index=5`), `${folder}&wait=55s&index=5&consistent`);
+      for (const path of [`${key}?stale`, `${key}?stale&index=5`, "/v1/kv/locks/a", `${key}?consistent`]) {
+        assert.equal(await read(path), path);
+      }
+    });
+
+    it("reads a list consistently if it is too large to store", async () => {
+      local = byConsistency(reply(404), reply(200, "x".repeat(2_000_000)));
+
+      for (let count = 0; count < 2; count++) assert.equal((await read(folder)).length, 2_000_000);
+    });
+
+    it("confirms a list that lacks keys because of a policy that the leader had yet to replay", async () => {
+      const replies = [reply(404, "", { "X-Consul-Results-Filtered-By-ACLs": "true" }), reply(200), reply(200, "new")];
+      local = (...exchange) => replies.shift()?.(...exchange);
+
+      assert.equal(await read(folder), "new");
+    });
+  });
+
+  describe("with keys that were changed elsewhere, while there is no leader", () => {
+    const key = "/v1/kv/config/orders/data";
+    const folder = "/v1/kv/config/orders/?recurse";
+    const copy = (index: number, body: string, status = 200) =>
+      reply(status, body, { "X-Consul-Index": index, "X-Consul-LastContact": 900 });
+
+    interface Servers {
+      /** The status of each in gossip: 1 is alive, 3 has left, and 4 has failed. */
+      readonly statuses: readonly number[];
+      readonly stale: RequestListener;
     }
 
-    it("confirms the first read after the write, whether or not it had an answer before", async () => {
-      await readThenFail(key, outdated);
-      await writeKey();
+    function withServers({ statuses, stale }: Servers): RequestListener {
+      const members = statuses.map((Status) => ({ Status, Tags: { role: "consul", expect: "3" } }));
+      const agents = Array.from({ length: 5 }, () => ({ Status: 1, Tags: { role: "node" } }));
 
-      local = newLeader;
-      for (const path of [key, `${key}?raw`, "/v1/kv/config/?recurse"]) assert.equal(await read(path), "new", path);
+      return (request, response) => {
+        const { url = "" } = request;
+        if (url.includes("/status/leader")) response.end('""');
+        else if (url.includes("/agent/members")) response.end(JSON.stringify([...members, ...agents]));
+        else (url.endsWith("stale") ? stale : noLeader)(request, response);
+      };
+    }
+    const withoutQuorum = (stale: RequestListener) => withServers({ statuses: [1, 4, 4], stale });
+
+    /** Elects a leader after the cache would have given an old answer. @returns the bodies */
+    async function readDuringElection(paths: readonly string[]): Promise<string[]> {
+      const bodies = Promise.all(paths.map(read));
+      await sleep(1500);
+      local = other = atIndex(9, "new");
+      return bodies;
+    }
+
+    it("waits for an election instead of reporting a key as missing, from the store or from a follower", async () => {
+      const stored = [folder, "/v1/kv/config/?keys", key];
+      for (const path of stored) await readThenFail(path, path === key ? atIndex(5, "", 404) : atIndex(5, "old"));
+      local = other = withServers({ statuses: [1, 1, 4, 3, 3], stale: copy(5, "", 404) });
+
+      const bodies = await readDuringElection([...stored, "/v1/kv/config/new/?recurse", "/v1/kv/config/new.yml"]);
+
+      assert.deepEqual(new Set(bodies), new Set(["new"]));
     });
 
-    it("confirms another agent's answer if it has none to compare it with", async () => {
-      other = newLeader;
+    it("gives a stored key that exists without waiting for the election", async () => {
+      await readThenFail(key, atIndex(5, "old"));
+      local = other = withServers({ statuses: [1, 1, 4], stale: copy(6, "copy") });
 
-      assert.equal(await read(key), "new");
+      assert.equal(await read(key), "copy");
     });
 
-    it("gives what the agent gives if that cannot be confirmed, but does not store it", async () => {
-      await writeKey();
-      local = whileReplaying(outdated);
-      assert.equal(await read(key), "old");
+    it("gives the error for an unknown datacenter at once", async () => {
+      const inElection = withServers({ statuses: [1, 1, 4], stale: noLeader });
+      const noPath = reply(500, "No path to datacenter");
+      local = other = (request, response) => (request.url?.includes("dc=") ? noPath : inElection)(request, response);
 
-      local = noLeader;
-      assert.equal((await call(key)).status, 500);
+      assert.deepEqual(await readDuringElection([`${key}?dc=typo`]), ["No path to datacenter"]);
     });
 
-    it("confirms no later read, no stale read and no other key", async () => {
-      await writeKey();
-      await readThenFail(key, newLeader);
+    it("holds a burst of reads within its memory limit until it stops waiting", async () => {
+      await readThenFail(folder, atIndex(5, "old"));
+      local = other = withServers({ statuses: [1, 1, 1], stale: copy(5, "old") });
 
-      local = byConsistency(atIndex(6, "new"), atIndex(6, "confirmed"));
-      for (const path of [key, `${key}?stale`, "/v1/kv/config/b"]) assert.equal(await read(path), "new", path);
+      const results = await Promise.allSettled(Array.from({ length: 400 }, () => read(folder)));
+
+      assert.equal(results.filter(({ status }) => status === "fulfilled").length, 300);
+      assert.ok(cache.readPeakMemory() < 512 - 64, `${cache.readPeakMemory()} MiB leave no room for the store`);
+    });
+
+    it("gives the newest of its answer and both agents' copies without quorum, and keeps it", async () => {
+      for (const path of [key, folder]) {
+        await readThenFail(path, atIndex(5, "stored"));
+        local = other = withoutQuorum(copy(4, "behind"));
+        assert.equal(await read(path), "stored");
+
+        [local, other] = [withoutQuorum(copy(6, "newer")), withoutQuorum(copy(7, "newest"))];
+        assert.equal(await read(path), "newest");
+
+        local = other = withoutQuorum(copy(8, "", 404));
+        assert.equal((await call(path)).status, 404);
+
+        local = other = noLeader;
+        const { status, isStale } = await call(path);
+        assert.deepEqual({ status, isStale }, { status: 404, isStale: true });
+      }
+    });
+
+    it("takes a list with a lower index from a server that has forgotten a deleted key", async () => {
+      await readThenFail(folder, atIndex(5, "with the deleted key"));
+      local = other = withoutQuorum((request, response) =>
+        (request.url?.startsWith(folder) ? copy(4, "without it") : copy(6, "", 404))(request, response),
+      );
+
+      assert.equal(await read(folder), "without it");
     });
   });
 

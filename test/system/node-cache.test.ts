@@ -329,6 +329,90 @@ describe("the node-local cache, in front of Consul", function () {
     }
   });
 
+  describe("with keys that were written through other nodes", () => {
+    let token: string;
+    let leader: string;
+    let followers: string[];
+
+    beforeEach(async () => {
+      token = (await createReader()).SecretID;
+      leader = await cluster.waitForLeader();
+      followers = listNodeNames(cluster, "server").filter((name) => name !== leader);
+    });
+    afterEach(async () => {
+      for (const name of [leader, ...followers]) if (cluster.pid(name) === undefined) cluster.start(name);
+      await cluster.waitUntilReady();
+    });
+
+    /** Reads folders as Spring does, at a steady rate. @returns the statuses that occur, without closed connections */
+    async function readFolders(folders: readonly string[], intervalMs: number): Promise<Set<number | undefined>> {
+      const replies = await Promise.allSettled(
+        folders.map((folder, count) => sleep(count * intervalMs).then(() => call(`kv/${folder}?recurse`, token))),
+      );
+      return new Set(replies.flatMap((reply) => (reply.status === "fulfilled" ? [reply.value.status] : [])));
+    }
+
+    it("reports none as missing when two servers return from an outage, and a restarted one wins", async () => {
+      const api = cluster.api(leader);
+      const [survivor = "", follower = ""] = followers;
+      const folders = Array.from({ length: 4000 }, (_, number) => `config/returning-${number}/`);
+      for (let start = 0; start < folders.length; start += 50) {
+        await Promise.all(folders.slice(start, start + 50).map((folder) => api.put(`kv/${folder}data`, "a: b")));
+      }
+      await eventually("the keys are not replicated", () =>
+        cluster.api(survivor).get(`kv/${folders.at(-1)}data?stale`),
+      );
+
+      // More than its connection can buffer, so the survivor's log is too short to win.
+      await whilePaused([survivor], async () => {
+        for (let count = 0; count < 40; count++) await api.put("kv/unrelated", "x".repeat(400_000));
+        await Promise.all([leader, follower].map((name) => cluster.kill(name)));
+      });
+      for (const name of [leader, follower]) cluster.start(name);
+
+      assert.deepEqual(await readFolders(folders.slice(-300), 25), new Set([200]));
+      assert.notEqual(await cluster.waitForLeader(), survivor);
+    });
+
+    it("reports none as missing when the leader dies right after the write", async () => {
+      const folders = Array.from({ length: 60 }, (_, number) => `config/published-${number}/`);
+      assert.deepEqual(await readFolders(folders.slice(0, 30), 0), new Set([404]));
+
+      const toOperation = (folder: string) => ({ KV: { Verb: "set", Key: `${folder}data`, Value: btoa("a: b") } });
+      await cluster.api(leader).put("txn", folders.map(toOperation));
+      await cluster.kill(leader);
+
+      assert.deepEqual(await readFolders(folders, 20), new Set([200]));
+    });
+
+    it("gives the surviving server's changes without quorum, and keeps them when it stops too", async () => {
+      const api = cluster.api(leader);
+      const [survivor = "", follower = ""] = followers;
+      const readAll = () =>
+        Promise.all(
+          ["?keys", "db?raw", "debug?raw"].map(async (query) => {
+            const { status, body } = await call(`kv/config/changed/${query}`, token);
+            return `${status} ${String(body)}`.trim();
+          }),
+        );
+
+      await Promise.all([api.put("kv/config/changed/db", "old"), api.put("kv/config/changed/debug", "true")]);
+      await readAll();
+      await api.delete("kv/config/changed/debug");
+      await api.put("kv/config/changed/db", "new");
+      await eventually("the change is not replicated", async () =>
+        assert.equal(await cluster.api(survivor).get("kv/config/changed/db?raw&stale"), "new"),
+      );
+      const expected = ['200 ["config/changed/db"]', "200 new", "404"];
+
+      await Promise.all([leader, follower].map((name) => cluster.kill(name)));
+      assert.deepEqual(await readAll(), expected);
+
+      await cluster.kill(survivor);
+      assert.deepEqual(await readAll(), expected);
+    });
+  });
+
   it("keeps 500 watches and their answers current if they wake together, and all servers are then killed", async () => {
     const api = cluster.api("server-1");
     const services = Array.from({ length: 500 }, (_, number) => `burst-${number}`);
@@ -415,5 +499,8 @@ describe("the node-local cache, in front of Consul", function () {
       withheld.map(({ status }) => status),
       [500, 500, 500],
     );
+
+    for (const name of listNodeNames(cluster, "server")) cluster.start(name);
+    await cluster.waitUntilReady();
   });
 });

@@ -37,6 +37,11 @@ function isFailure(answer) {
   return answer.status >= 500 || answer.status === 429;
 }
 
+/** Consul denies a list by leaving out its entries. @param {Answer} answer @returns {boolean} */
+function isFiltered(answer) {
+  return getHeader(answer.headers, "x-consul-results-filtered-by-acls") !== undefined;
+}
+
 /** @param {Answer} answer @param {number} ageMs @returns {Answer} with the headers that show it to be old */
 function markAsOld(answer, ageMs) {
   const headers = Object.entries({ "X-Consul-Cache": "stale", Age: String(Math.max(0, Math.floor(ageMs / 1000))) });
@@ -50,4 +55,4 @@ function setHeaders(request, answer) {
   request.headersOut["Content-Length"] = answer.body.length;
 }
 
-export default { create, getHeader, getIndex, hasData, isFailure, markAsOld, setHeaders };
+export default { create, getHeader, getIndex, hasData, isFailure, isFiltered, markAsOld, setHeaders };

@@ -1,51 +1,38 @@
-// Answers a lookup from the local agent, another agent, the store or a server without a leader, in that order.
+// Answers a lookup from the local agent, another agent, or with an old answer, in that order.
+import agents from "./agent.mjs";
 import answers from "./answer.mjs";
+import copies from "./copies.mjs";
 import lookups from "./lookup.mjs";
 import metrics from "./metrics.mjs";
 import queries from "./query.mjs";
+import quorum from "./quorum.mjs";
 import store from "./store.mjs";
+import tasks from "./tasks.mjs";
 import timeouts from "./timeouts.mjs";
 
 /**
+ * @typedef {import("./answer.mjs").Answer} Answer
  * @typedef {import("./lookup.mjs").Lookup} Lookup
  * @typedef {import("./query.mjs").Query} Query
- * @typedef {import("./query.mjs").Source} Source
+ * @typedef {import("./agent.mjs").Source} Source
  */
 
 /** For both sources together. */
 const maxWaitMs = 3500;
 /** A client repeats its blocking query at once. */
 const minBlockingMs = 1000;
-/** A server reads its own copy at once, and the client is waiting for its error meanwhile. */
-const maxCopyWaitMs = 1500;
-
-/**
- * Checks a condition whenever a query ends.
- * @param {() => boolean} condition @param {Query[]} started @param {number} [timeoutMs] @returns {Promise<void>}
- */
-function waitUntil(condition, started, timeoutMs) {
-  return new Promise((resolve) => {
-    let timer;
-    const expire = () => {
-      timer = undefined;
-      resolve();
-    };
-    const check = () => {
-      if (!condition()) return;
-      // A pending timer would keep the connection open, and njs rejects one that is not pending.
-      if (timer !== undefined) clearTimeout(timer);
-      expire();
-    };
-
-    if (timeoutMs !== undefined) timer = setTimeout(expire, Math.max(0, timeoutMs));
-    started.forEach((query) => query.done.then(check, check));
-    check();
-  });
-}
+/** A leader may be replaying a long log. */
+const maxLeaderWaitMs = 30000;
+const retryPauseMs = { first: 250, max: 2000 };
 
 /** @param {Query[]} started @returns {Query | undefined} */
 function findUsable(started) {
   return started.find((query) => query.isUsable);
+}
+
+/** @param {Query[]} started @returns {boolean} */
+function hasAnswer(started) {
+  return findUsable(started) !== undefined;
 }
 
 /**
@@ -76,9 +63,15 @@ async function trySource(request, source, lookup, started, deadline) {
     timeouts.recordResponse(source, lookup, Date.now() - startedAt);
   });
 
-  const isOver = () => query.isDone || findUsable(started) !== undefined;
-  await waitUntil(isOver, started, Math.min(timeouts.get(source, lookup), deadline - startedAt));
+  const isOver = () => query.isDone || hasAnswer(started);
+  await tasks.waitUntil(isOver, started, Math.min(timeouts.get(source, lookup), deadline - startedAt));
   if (!isOver()) timeouts.recordTimeout(source, lookup);
+}
+
+/** @param {NginxHTTPRequest} request @param {Lookup} lookup @param {Query[]} started @param {number} deadline */
+async function trySources(request, lookup, started, deadline) {
+  if (!hasAnswer(started)) await trySource(request, "local", lookup, started, deadline);
+  if (!hasAnswer(started)) await trySource(request, "other", lookup, started, deadline);
 }
 
 /** Like `proxy_redirect` in nginx.conf. @param {NginxHTTPRequest} request */
@@ -89,7 +82,7 @@ function restoreQuery(request) {
   request.headersOut.Location = `${location.split("?")[0]}${request.variables.is_args}${request.variables.args || ""}`;
 }
 
-/** @param {NginxHTTPRequest} request @param {string} source @param {import("./answer.mjs").Answer} answer */
+/** @param {NginxHTTPRequest} request @param {string} source @param {Answer} answer */
 function send(request, source, answer) {
   if (answer.body === undefined) {
     request.internalRedirect(source === "local" ? "@large" : "@large_other");
@@ -105,80 +98,109 @@ function send(request, source, answer) {
   request.finish();
 }
 
-/**
- * @param {Query[]} failed the local agent's query first
- * @returns {Source | undefined} undefined if no agent is known to reach a server, so that the error is not delayed
- */
-function selectCopySource(failed) {
-  const query = failed.find((candidate) => candidate.answer !== undefined);
-  if (query === undefined || query.answer.status < 500) return undefined;
-
-  return String(query.answer.body).includes("No known Consul servers") ? undefined : query.source;
-}
-
-/**
- * @param {NginxHTTPRequest} request @param {Source} source @param {Lookup} lookup
- * @returns {Promise<import("./answer.mjs").Answer | undefined>}
- */
-async function waitForCopy(request, source, lookup) {
-  const query = queries.startCopy(request, source, lookup);
-  await waitUntil(() => query.isDone, [query], maxCopyWaitMs);
-  return query.answer;
-}
-
-/** @param {NginxHTTPRequest} request @param {Query} local */
-function sendLocalResult(request, local) {
+/** @param {NginxHTTPRequest} request @param {Answer | undefined} answer of the local agent */
+function sendLocalResult(request, answer) {
   const location = request.variables.local_location;
 
   // `ngx.fetch` has a time limit, and uses the connection limit of the node's address. The proxy uses the client's.
-  if (local.answer === undefined || local.answer.status === 429) request.internalRedirect(location);
-  else if (location === "@local_config" && !answers.hasData(local.answer)) request.internalRedirect("@close");
-  else send(request, "local", local.answer);
+  if (answer === undefined || answer.status === 429) request.internalRedirect(location);
+  else if (location === "@local_config" && !answers.hasData(answer)) request.internalRedirect("@close");
+  else send(request, "local", answer);
 }
 
 /**
- * With nothing stored, waits for both sources. Falls back to a server's copy, and then to what the local agent gives.
+ * With nothing stored, gives both sources until the deadline, even if they have timed out before.
  * @param {NginxHTTPRequest} request @param {Lookup} lookup @param {Query[]} started @param {number} deadline
  */
-async function sendLastResort(request, lookup, started, deadline) {
-  const find = (source) => started.find((query) => query.source === source);
-  const skipped = ["local", "other"].filter((source) => find(source) === undefined);
+async function tryBothSources(request, lookup, started, deadline) {
+  const skipped = agents.sources.filter((source) => !started.some((query) => query.source === source));
   skipped.forEach((source) => started.push(queries.start(request, source, lookup)));
-  const local = find("local");
-  const both = [local, find("other")];
 
-  const isOver = () => findUsable(both) !== undefined || both.every((query) => query.isDone);
-  await waitUntil(isOver, both, deadline - Date.now());
-  await waitUntil(() => isOver() || local.answer !== undefined, both);
+  await tasks.waitUntil(() => hasAnswer(started) || tasks.areDone(started), started, deadline - Date.now());
+}
 
-  const needsCopy = findUsable(both) === undefined && lookups.isPlainKeyRead(lookup);
-  const source = needsCopy ? selectCopySource(both) : undefined;
-  const copy = source === undefined ? undefined : await waitForCopy(request, source, lookup);
+/**
+ * Repeats a read of keys while the servers have or can regain quorum.
+ * @param {NginxHTTPRequest} request @param {Lookup} lookup @param {Query[]} started
+ * @returns {Promise<boolean>} whether it stopped because quorum is lost
+ */
+async function retryWhileQuorumIsPossible(request, lookup, started) {
+  const deadline = Date.now() + maxLeaderWaitMs;
 
-  const query = findUsable(both);
+  for (let round = 0; !hasAnswer(started); round++) {
+    if (await quorum.isLost(request)) return true;
+    if (Date.now() > deadline || (round === 0 && !quorum.admitWaitingRead())) return false;
+
+    await tasks.waitUntil(
+      () => hasAnswer(started),
+      started,
+      Math.min(retryPauseMs.first * 2 ** round, retryPauseMs.max),
+    );
+    await trySources(request, lookup, started, Date.now() + maxWaitMs);
+  }
+  return false;
+}
+
+/** @param {Lookup} lookup @param {Answer | undefined} answer @returns {boolean} whether it can report no key as missing */
+function hasEveryKey(lookup, answer) {
+  return answer !== undefined && answer.status === 200 && !lookups.isList(lookup);
+}
+
+/** @param {Query} query @returns {boolean} whether no leader would help */
+function hasUnknownDatacenter(query) {
+  return query.answer !== undefined && String(query.answer.body).includes("No path to datacenter");
+}
+
+/**
+ * Spring takes a missing key for an empty configuration, and ignores the headers of an old answer. So an old answer that
+ * may lack a key is served only without quorum.
+ * @param {NginxHTTPRequest} request @param {Lookup} lookup @param {Query[]} started @param {Answer | undefined} stored
+ * @returns {Promise<Answer | undefined>}
+ */
+async function findOldKeys(request, lookup, started, stored) {
+  if (started.some(hasUnknownDatacenter)) return stored;
+
+  const newest = hasEveryKey(lookup, stored) ? await copies.loadNewest(request, lookup) : undefined;
+  if (hasEveryKey(lookup, newest)) return newest;
+
+  const isQuorumLost = await retryWhileQuorumIsPossible(request, lookup, started);
+  return isQuorumLost ? await copies.loadNewest(request, lookup) : undefined;
+}
+
+/**
+ * @param {NginxHTTPRequest} request @param {Lookup} lookup @param {Query[]} started @param {number} deadline
+ * @returns {Promise<Answer | undefined>} undefined if none may be served. One of the queries may succeed meanwhile
+ */
+async function findOldAnswer(request, lookup, started, deadline) {
+  const stored = store.load(lookup);
+  if (stored === undefined) await tryBothSources(request, lookup, started, deadline);
+
+  return lookups.isLeaderRead(lookup) ? await findOldKeys(request, lookup, started, stored) : stored;
+}
+
+/** Without an old answer, the client gets whatever the local agent gives. @param {NginxHTTPRequest} request @param {Query[]} started */
+async function sendLastResort(request, started) {
+  const local = started.filter((query) => query.source === "local").pop();
+  const isOver = () => hasAnswer(started) || tasks.areDone(started) || local.answer !== undefined;
+  if (local !== undefined) await tasks.waitUntil(isOver, started);
+
+  const query = findUsable(started);
   if (query !== undefined) send(request, query.source, query.answer);
-  else if (copy !== undefined) send(request, "stale", copy);
-  else sendLocalResult(request, local);
+  else sendLocalResult(request, local && local.answer);
 }
 
 /** @param {NginxHTTPRequest} request @param {Lookup} lookup @param {Query[]} started */
 async function sendBestAnswer(request, lookup, started) {
   const deadline = Date.now() + maxWaitMs;
-  const hasAnswer = () => findUsable(started) !== undefined;
 
-  await trySource(request, "local", lookup, started, deadline);
-  if (!hasAnswer()) await trySource(request, "other", lookup, started, deadline);
-  if (lookup.isBlocking) await waitUntil(hasAnswer, started, minBlockingMs);
+  await trySources(request, lookup, started, deadline);
+  if (lookup.isBlocking) await tasks.waitUntil(() => hasAnswer(started), started, minBlockingMs);
+  const old = hasAnswer(started) ? undefined : await findOldAnswer(request, lookup, started, deadline);
 
   const query = findUsable(started);
-  if (query !== undefined) {
-    send(request, query.source, query.answer);
-    return;
-  }
-
-  const stored = store.load(lookup);
-  if (stored === undefined) await sendLastResort(request, lookup, started, deadline);
-  else send(request, "stale", stored);
+  if (query !== undefined) send(request, query.source, query.answer);
+  else if (old !== undefined) send(request, "stale", old);
+  else await sendLastResort(request, started);
 }
 
 /** @param {NginxHTTPRequest} request @param {Lookup} lookup */

@@ -63,6 +63,9 @@ async function route(request) {
   if (lookup !== undefined) request.variables.agent_encoding = "";
   if (lookup !== undefined && survivesOutage(lookup)) request.variables.watch_fallback = "@discovery_watch_other";
   if (lookup !== undefined && closesOnError(lookup)) request.variables.local_location = "@local_config";
+  if (lookup !== undefined && lookups.isLeaderRead(lookup)) {
+    request.variables.lookup_uri = lookups.formatConsistent(lookup);
+  }
 
   const location = lookup === undefined ? selectForwardLocation(request) : selectStreamLocation(lookup);
 

@@ -15,6 +15,7 @@ import urls from "./url.mjs";
  * @property {number} seenIndex the index that a watch waits to pass, or 0
  * @property {boolean} isConsistent
  * @property {boolean} allowsStored
+ * @property {number} maxAgeMs of an old answer
  */
 
 /** Spring Cloud Consul reports the application as unhealthy if it cannot look up the leader. */
@@ -72,12 +73,26 @@ function parse(request) {
     seenIndex: index === undefined ? 0 : Number(index.text.split("=")[1]),
     isConsistent: urls.hasAny(url, ["consistent"]),
     allowsStored: !limitsAge && !urls.hasAny(url, freshnessParameters),
+    maxAgeMs: 1000 * Number(request.variables.max_age_seconds),
   };
 }
 
-/** @param {Lookup} lookup @returns {boolean} whether it reads keys at once and in the default consistency mode */
+/**
+ * A new leader answers these before it has applied its log, so the cache sends them as consistent reads.
+ * @param {Lookup} lookup @returns {boolean} whether it reads or watches keys in the default consistency mode
+ */
+function isLeaderRead(lookup) {
+  return lookup.isKv && !lookup.isFollowerRead && !lookup.isConsistent;
+}
+
+/** @param {Lookup} lookup @returns {boolean} whether it reads keys at once, and accepts an old answer */
 function isPlainKeyRead(lookup) {
-  return lookup.isKv && lookup.allowsStored && !lookup.isFollowerRead && !lookup.isBlocking;
+  return isLeaderRead(lookup) && lookup.allowsStored && !lookup.isBlocking;
+}
+
+/** @param {Lookup} lookup @returns {boolean} whether it reads every key with a prefix */
+function isList(lookup) {
+  return urls.hasAny(lookup.url, ["recurse", "keys"]);
 }
 
 /** @param {Lookup} lookup @returns {boolean} whether it reads a folder or a file, as Spring Cloud Consul does at startup */
@@ -92,8 +107,22 @@ function formatNonBlocking(lookup) {
 
 /** @param {Lookup} lookup @param {"consistent" | "stale"} mode @returns {string} */
 function formatWithMode(lookup, mode) {
-  const url = urls.formatWithout(lookup.url, timingParameters);
-  return `${url}${url.includes("?") ? "&" : "?"}${mode}`;
+  return urls.append(urls.formatWithout(lookup.url, timingParameters), mode);
 }
 
-export default { listKvPrefixes, parse, isPlainKeyRead, isConfigRead, formatNonBlocking, formatWithMode };
+/** Unlike `formatWithMode`, keeps a watch blocking. @param {Lookup} lookup @returns {string} */
+function formatConsistent(lookup) {
+  return urls.append(urls.formatWithout(lookup.url, ["cached"]), "consistent");
+}
+
+export default {
+  listKvPrefixes,
+  parse,
+  isLeaderRead,
+  isPlainKeyRead,
+  isList,
+  isConfigRead,
+  formatNonBlocking,
+  formatWithMode,
+  formatConsistent,
+};

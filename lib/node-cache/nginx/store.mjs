@@ -1,8 +1,8 @@
 // The last answer to each lookup, and markers for the denials and writes that invalidate earlier answers. All are in one
 // shared dictionary that expires and evicts its oldest entries first, so a marker outlasts the answers before it.
 import answers from "./answer.mjs";
+import lookups from "./lookup.mjs";
 import sequence from "./sequence.mjs";
-import urls from "./url.mjs";
 
 /**
  * @typedef {import("./answer.mjs").Answer} Answer
@@ -64,7 +64,7 @@ function isInvalidatedSince(lookup, position) {
   if ((ngx.shared.counters.get("last marker") || 0) <= position) return false;
 
   const prefixes = listPrefixes(lookup.url.path);
-  const kind = urls.hasAny(lookup.url, ["recurse", "keys"]) ? "list" : "key";
+  const kind = lookups.isList(lookup) ? "list" : "key";
   const trees = prefixes.map((prefix) => `tree ${prefix}`);
 
   const markers = [lookup.tokenKey, lookup.pathKey, `${kind} ${prefixes[0]}`].concat(trees);
@@ -105,14 +105,15 @@ function isOvertaken(lookup, answer) {
   return entry.position > answer.position;
 }
 
-/** @param {Lookup} lookup @param {Answer} answer a denial or an answer that is behind only if the leader has confirmed it */
-function save(lookup, answer) {
+/**
+ * @param {Lookup} lookup @param {Answer} answer a denial or an answer that is behind only if that has been confirmed
+ * @param {number} [ageMs] of a server's copy
+ */
+function save(lookup, answer, ageMs) {
   if (answer.status === 403) mark(String(answer.body).includes("ACL not found") ? lookup.tokenKey : lookup.pathKey);
   if (!answers.hasData(answer) || isOvertaken(lookup, answer) || isInvalidatedSince(lookup, answer.position)) return;
 
-  // Consul denies a list by leaving out its entries.
-  const isFiltered = answers.getHeader(answer.headers, "x-consul-results-filtered-by-acls") !== undefined;
-  const position = isFiltered ? mark(lookup.pathKey) : answer.position;
+  const position = answers.isFiltered(answer) ? mark(lookup.pathKey) : answer.position;
 
   // An answer that is not stored still replaces the previous one.
   const isLarge = answer.body === undefined || answer.body.length > maxBodyBytes;
@@ -126,7 +127,7 @@ function save(lookup, answer) {
     status: answer.status,
     index: answer.index,
     headers: answer.headers,
-    time: Date.now(),
+    time: Date.now() - (ageMs || 0),
     isLarge,
     hasLock,
   };
@@ -140,11 +141,19 @@ function load(lookup) {
   // The client can have a newer answer, from another cache pod or from an agent.
   if (answers.getIndex(entry) < lookup.seenIndex) return undefined;
 
+  // A server's copy was already old when it was saved, so the dictionary keeps it for too long.
+  const ageMs = Date.now() - entry.time;
   const content = ngx.shared.answers.get(`content ${lookup.answerKey}`);
-  if (content === undefined) return undefined;
+  if (content === undefined || ageMs > lookup.maxAgeMs) return undefined;
 
   const answer = answers.create(entry.position, entry.status, entry.headers, Buffer.from(content, "base64"));
-  return answers.markAsOld(answer, Date.now() - entry.time);
+  return answers.markAsOld(answer, ageMs);
+}
+
+/** @param {Lookup} lookup @param {string | undefined} index @returns {boolean} whether it can serve an answer with that index */
+function servesIndex(lookup, index) {
+  const stored = load(lookup);
+  return stored !== undefined && stored.index === index;
 }
 
 /** Applies the rules for stored answers to a follower's copy. @param {Lookup} lookup @param {Answer} answer @returns {boolean} */
@@ -152,18 +161,18 @@ function allowsCopy(lookup, answer) {
   const entry = readEntry(lookup) || { position: 0, hasLock: false };
   if (entry.hasLock || lockPattern.test(String(answer.body))) return false;
 
-  return !isInvalidatedSince(lookup, entry.position) && !isBehind(lookup, answer);
+  return !isInvalidatedSince(lookup, entry.position);
 }
 
 export default {
   maxBodyBytes,
   invalidate,
-  isInvalidatedSince,
   readEntry,
   isBehind,
   dispute,
   isDisputed,
   save,
   load,
+  servesIndex,
   allowsCopy,
 };

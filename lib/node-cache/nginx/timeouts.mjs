@@ -2,7 +2,7 @@
 
 /**
  * @typedef {import("./lookup.mjs").Lookup} Lookup
- * @typedef {import("./query.mjs").Source} Source
+ * @typedef {import("./agent.mjs").Source} Source
  */
 
 const defaultMs = { local: 1000, other: 1500 };

@@ -37,4 +37,9 @@ function formatWithout(url, names) {
     : `${url.encodedPath}?${kept.map((parameter) => parameter.text).join("&")}`;
 }
 
-export default { parse, hasAny, formatWithout };
+/** @param {string} url @param {string} parameter @returns {string} */
+function append(url, parameter) {
+  return `${url}${url.includes("?") ? "&" : "?"}${parameter}`;
+}
+
+export default { parse, hasAny, formatWithout, append };
