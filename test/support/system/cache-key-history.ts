@@ -1,0 +1,67 @@
+/** Judges the cache's answers by the history of acknowledged writes. Plain values, without I/O. */
+
+/** How a client reads a folder. Each write creates a key in it, deletes an older one, and sets `data` to its version. */
+export const readShapes = ["?recurse", "?keys", "data", "data?raw", "?recurse&wait=1s&index=1"] as const;
+
+export type ReadShape = (typeof readShapes)[number];
+
+export interface Read {
+  readonly folder: string;
+  readonly shape: ReadShape;
+  readonly startedAt: number;
+  readonly endedAt: number;
+  /** The last write that was acknowledged before the read started, or 0. */
+  readonly acknowledged: number;
+  /** What the only running server had before the read started, or 0. */
+  readonly atSurvivor: number;
+  /** The write that the answer shows: 0 for a 404, and undefined for an error. */
+  readonly version: number | undefined;
+  readonly isStale: boolean;
+}
+
+/** The state of the servers at one time. */
+export interface ServerSample {
+  readonly time: number;
+  /** Whether most servers run, and the node's agent knows it. */
+  readonly hasMajority: boolean;
+  readonly hasLeader: boolean;
+}
+
+/** The cache needs this long to notice that servers have returned. */
+const noticeMs = 1500;
+/** Servers that have had no leader for longer are not known to regain quorum. */
+const maxElectionMs = 10_000;
+
+function canRegainQuorum({ startedAt, endedAt }: Read, samples: readonly ServerSample[]): boolean {
+  const during = samples.filter(({ time }) => time >= startedAt - noticeMs && time <= endedAt);
+  const recent = samples.filter(({ time }) => time >= endedAt - maxElectionMs && time <= endedAt - noticeMs);
+  return during.every(({ hasMajority }) => hasMajority) && recent.some(({ hasLeader }) => hasLeader);
+}
+
+/** @returns the version of the newest answer that the cache had given to the same request */
+function findEarlierAnswer(read: Read, reads: readonly Read[]): number {
+  const earlier = reads.filter(
+    ({ folder, shape, endedAt }) => folder === read.folder && shape === read.shape && endedAt < read.startedAt,
+  );
+  return Math.max(0, ...earlier.map(({ version = 0 }) => version));
+}
+
+function findViolation(read: Read, reads: readonly Read[], samples: readonly ServerSample[]): string | undefined {
+  const { version, acknowledged, isStale } = read;
+  if (version === undefined || version >= acknowledged) return undefined;
+
+  if (!isStale) return "an outdated answer is not marked as old";
+  if (version < findEarlierAnswer(read, reads)) return "the cache had a newer answer";
+
+  const lacksKey = version === 0 || !read.shape.startsWith("data");
+  if (lacksKey && canRegainQuorum(read, samples)) return "a key is missing although the servers can regain quorum";
+  if (lacksKey && version < read.atSurvivor) return "the surviving server had a newer answer";
+  return undefined;
+}
+
+export function listViolations(reads: readonly Read[], samples: readonly ServerSample[]): string[] {
+  return reads.flatMap((read) => {
+    const violation = findViolation(read, reads, samples);
+    return violation === undefined ? [] : [`${violation}: ${JSON.stringify(read)}`];
+  });
+}
