@@ -32,7 +32,7 @@ function bypassPythonShim(): void {
 }
 
 /**
- * With this variable, Node parses every root certificate at each start. In the tests, only npm connects to another
+ * With this variable, each process that uses TLS parses more certificates. In the tests, only npm connects to another
  * host, and it ignores the variable if it has a `cafile`.
  */
 function dropUnusedCertificates(): void {
