@@ -131,10 +131,10 @@ function collectEncryptionWarnings({ servers }: Settings): string[] {
 }
 
 /** Whether any pod takes its image from `imageRegistry` rather than from an explicit `image` setting. */
-export function pullsFromImageRegistry({ servers, agents, cluster, apps, monitoring }: Settings): boolean {
+export function pullsFromImageRegistry({ servers, agents, cluster }: Settings): boolean {
   const workloads = [servers, agents].filter((block) => block?.platform === "kubernetes");
   if (workloads.length > 0) return !workloads.every((block) => "image" in block && block.image !== undefined);
 
-  // With a cluster, a Job creates the tokens. Without one, `pulumi up` creates them directly.
-  return cluster !== undefined && (apps !== undefined || monitoring?.scrape === true);
+  // Without agents, a temporary pod applies the tokens to existing servers.
+  return cluster !== undefined && servers?.platform === "existing" && servers.managementToken !== undefined;
 }

@@ -22,9 +22,8 @@ describe("the Docker Hub warning for mainland China", () => {
     return collectWarnings(settings as unknown as Settings, "cn-hangzhou", { hasExternalSettings });
   }
 
-  it("is shown if the stack has a Kubernetes cluster, because a Job creates the tokens", () => {
-    const warnings = getWarnings({ cluster: {} as Settings["cluster"] });
-    match(warnings.join(), /^consul:imageRegistry hashicorp is on Docker Hub/);
+  it("is not shown for a Kubernetes cluster in which the stack runs no pod", () => {
+    deepEqual(getWarnings({ cluster: {} as Settings["cluster"] }), []);
   });
 
   it("suggests --stack only for a stack file, and otherwise the flags that replace it", () => {
