@@ -2,7 +2,7 @@ import { stableJson } from "../../util/stable-json";
 import { agentsReadFeatureGates } from "../versions/releases";
 import { digest, formatUuid } from "../config/secrets";
 
-/** An ACL policy, token, auth method or binding rule, as a JSON file that host/shared/acl.sh applies. */
+/** An ACL policy, token, auth method or binding rule, as a JSON file. host/shared/acl.sh applies only the first two kinds. */
 export interface AclObject {
   /** File name, such as `policy.<name>.json`. */
   readonly file: string;

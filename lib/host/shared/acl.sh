@@ -1,7 +1,6 @@
 # shellcheck shell=sh
-# acl.sh DIRECTORY: creates or updates the ACL objects in DIRECTORY, one per file (see lib/consul/acl/objects.ts).
+# acl.sh DIRECTORY: creates or updates the policies and tokens in DIRECTORY, one per file (see lib/consul/acl/objects.ts).
 # If ACL_OWNER is set, also revokes every object that is labeled with this owner and has no file in DIRECTORY.
-# If ACL_KEEP is set, the tokens of that holder stay. Their descriptions start with its name and a comma.
 # CONSUL_HTTP_ADDR may list several addresses; the first that knows a leader is used.
 # One failure does not stop the other changes. Everything is retried for ACL_DEADLINE seconds, or until only permanent
 # errors remain.
@@ -19,14 +18,10 @@ load_objects() {
   case $1 in
     policy) path=acl/policy rows=$(api_rows acl/policies '*' ID Name Description) ;;
     token) path=acl/token rows=$(api_rows acl/tokens '*' AccessorID AccessorID Description NodeIdentities) ;;
-    method) path=acl/auth-method rows=$(api_rows acl/auth-methods '*' Name Name Description) ;;
-    rule) path=acl/binding-rule rows=$(api_rows acl/binding-rules '*' ID Description Description) ;;
   esac || return 1
 
-  # A binding rule has no name, so its description starts with one. Two stacks may use the same name.
-  objects=$(printf '%s\n' "$rows" | awk -F '\t' -v OFS='\t' -v kind="$1" -v label="[$owner]" '
+  objects=$(printf '%s\n' "$rows" | awk -F '\t' -v OFS='\t' -v label="[$owner]" '
     { owned = substr($3, length($3) - length(label) + 1) == label }
-    kind == "rule" { if (!owned) next; sub(/,.*/, "", $2) }
     NF { print $1, $2, owned ? "owned" : "foreign", $3, $4 }')
 }
 
@@ -43,20 +38,8 @@ is_active_server() {
   printf '%s\n' "$peers" "$(printf '%s\n' "$members" | sed -n "s/^[12]$tab//p")" | grep -qxF -e "$nodes"
 }
 
-# revoke_logins POLICY_ID: a login token keeps its permissions when its binding rule is deleted, so it goes with its
-# policy.
-revoke_logins() {
-  tokens=$(api_rows "acl/tokens?policy=$1" '*' AccessorID AuthMethod) || return 1
-  logins_status=0
-  for accessor in $(printf '%s\n' "$tokens" | sed -n "s/$tab..*//p"); do
-    api_call DELETE "acl/token/$accessor" >/dev/null || logins_status=1
-  done
-  return "$logins_status"
-}
-
 # revoke KIND ID DESCRIPTION
 revoke() {
-  [ "$1" != policy ] || revoke_logins "$2" || return 1
   api_call DELETE "$path/$2" >/dev/null || return 1
   printf '%s\n' "consul-acl: revoked $1 ${3% \[*} ($2)" >&3
 }
@@ -68,7 +51,6 @@ revoke_undeclared() {
     status=0
     while IFS=$tab read -r id name ownership description identities; do
       [ "$ownership" = owned ] || continue
-      [ "${description%%,*}" != "${ACL_KEEP:-}" ] || continue
       if [ -e "$directory/$1.$name.json" ] || is_active_server "$identities"; then continue; fi
       revoke "$1" "$id" "$description" || status=1
     done
@@ -98,9 +80,8 @@ reconcile() {
   esac
 
   failed=
-  # Rules go first, so that no new login gets what is being revoked. Deleting an auth method deletes its tokens.
-  for kind in ${owner:+rule method token policy}; do revoke_undeclared "$kind" || failed=yes; done
-  for kind in policy token method rule; do write_declared "$kind" || failed=yes; done
+  for kind in ${owner:+token policy}; do revoke_undeclared "$kind" || failed=yes; done
+  for kind in policy token; do write_declared "$kind" || failed=yes; done
   [ -z "$failed" ]
 }
 
@@ -108,7 +89,7 @@ reconcile() {
 # Consul returns 400 only for a request that it cannot decode. Invalid ACL rules get a 500.
 has_only_permanent_errors() {
   invalid=': Failed to parse ACL rules|: Invalid | 400$'
-  dependent=': (No such ACL policy|cannot find auth method)'
+  dependent=': No such ACL policy'
   grep -v already "$errors" | grep -qE "$invalid" && ! grep -qvE "$invalid|$dependent" "$errors"
 }
 

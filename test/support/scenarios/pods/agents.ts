@@ -114,7 +114,6 @@ export const badImage: ClusterEvent = {
     const { deployment, nodes } = testbed;
 
     let output = "";
-    const startedAt = Date.now();
     const { agents } = await countRestarts(testbed, async () => {
       output = await deployment.deployBadImage().finally(() => deployment.revertImage());
     });
@@ -124,7 +123,6 @@ export const badImage: ClusterEvent = {
       targets: {
         "no agent stops": agents === 0,
         "the error names a node": nodes.some(({ name }) => new RegExp(`failed validation[^]*${name}: `).test(output)),
-        "it does not wait for the deadline of the tokens' Job": Date.now() - startedAt < 20 * 60_000,
       },
     };
   },

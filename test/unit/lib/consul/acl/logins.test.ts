@@ -35,7 +35,7 @@ describe("buildLoginObjects", () => {
     ok(getAuthMethodName({ ...stackName, stack: "prod-cluster-b" }) !== method, "each cluster has its own API server");
   });
 
-  it("returns nothing without logins, so that acl.sh deletes the auth method and all of its tokens", () => {
+  it("returns nothing without logins, so that an update deletes the auth method and all of its tokens", () => {
     deepEqual(buildLoginObjects(stackName, [], reviewer), []);
   });
 
@@ -66,7 +66,7 @@ describe("buildLoginObjects", () => {
     equal(
       serviceRule?.Description,
       `shop__own, stack prod, project consul ${ownerLabel}`,
-      "acl.sh identifies a binding rule by the name in its description",
+      "an update identifies a binding rule by the name in its description",
     );
   });
 

@@ -47,13 +47,12 @@ interface Scenario {
   readonly responses?: Readonly<Record<string, string>>;
   readonly tokens?: readonly object[];
   readonly files?: Readonly<Record<string, object>>;
-  readonly environment?: Readonly<Record<string, string>>;
   /** Fake programs, by name. */
   readonly programs?: Readonly<Record<string, string>>;
 }
 
 /** Runs the script once. `changes` lists its requests other than GET. */
-function run({ responses = {}, tokens = [], files = {}, environment = {}, programs = {} }: Scenario) {
+function run({ responses = {}, tokens = [], files = {}, programs = {} }: Scenario) {
   const fakes = {
     curl,
     // The deadline passes after the second attempt.
@@ -73,7 +72,7 @@ function run({ responses = {}, tokens = [], files = {}, environment = {}, progra
     for (const [request, response] of Object.entries(all)) file(request.replaceAll("/", "_"), response);
     const { status, stdout, stderr } = spawnSync("sh", [file("acl.sh", readApiScript("host/shared/acl.sh")), objects], {
       encoding: "utf8",
-      env: { ...baseEnvironment, ACL_OWNER: owner, ...environment },
+      env: { ...baseEnvironment, ACL_OWNER: owner },
     });
     const requests = readFileSync(join(directory, "requests"), "utf8").trim().split("\n");
     return {
@@ -97,11 +96,6 @@ describe("acl.sh", () => {
     deepEqual([status, stdout.includes(`revoked token orders (${id(2)})`)], [0, true]);
   });
 
-  it("keeps the undeclared tokens of the holder in ACL_KEEP, and of no other", () => {
-    const tokens = [ownedToken(2, "consul-controller, stack prod"), ownedToken(3, "consul-controller-2, stack prod")];
-    deepEqual(run({ tokens, environment: { ACL_KEEP: "consul-controller" } }).changes, [`DELETE acl/token/${id(3)}`]);
-  });
-
   for (const [what, description] of [
     ["braces", '}, {"AccessorID": {'],
     ["quotes and backslashes", String.raw`\"}{\\" [${owner}]\" \\`],
@@ -114,38 +108,22 @@ describe("acl.sh", () => {
     });
   }
 
-  it("updates existing objects of every kind by ID, and creates the rest", () => {
-    const ownerSuffix = `, stack prod [${owner}]`;
+  it("updates existing policies and tokens by ID, and creates the rest", () => {
     const { changes } = run({
       tokens: [ownedToken(1)],
       files: {
         ...declared,
         "policy.app.json": {},
         "policy.app-3.json": {},
-        "method.kubernetes.json": {},
-        "rule.shop_orders.json": {},
-        "rule.shop_order.json": {},
       },
       responses: {
         "GET acl/policies": list([
           { ID: "p2", Name: "app-2" },
           { ID: "p1", Name: "app" },
         ]),
-        "GET acl/auth-methods": list([{ Name: "kubernetes", Type: "kubernetes" }]),
-        "GET acl/binding-rules": list([
-          { ID: "r1", Description: "shop_orders, stack prod [consul-alicloud:apps:another]" },
-          { ID: "r2", Description: `shop_orders${ownerSuffix}` },
-        ]),
       },
     });
-    deepEqual(changes, [
-      "PUT acl/policy",
-      "PUT acl/policy/p1",
-      `PUT acl/token/${id(1)}`,
-      "PUT acl/auth-method/kubernetes",
-      "PUT acl/binding-rule",
-      "PUT acl/binding-rule/r2",
-    ]);
+    deepEqual(changes, ["PUT acl/policy", "PUT acl/policy/p1", `PUT acl/token/${id(1)}`]);
   });
 
   const policies = { "policy.bad.json": {}, "policy.good.json": {}, [`token.${id(1)}.json`]: {} };
