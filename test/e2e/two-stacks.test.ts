@@ -10,6 +10,7 @@ import { consulNamespace, startTestbed, Testbed } from "../support/e2e/testbed";
 import { deployTwoStacks } from "../support/e2e/two-stacks";
 import { expectVerified, listChecks } from "../support/e2e/verify";
 import { runScenario } from "../support/scenarios/runner";
+import { decodeBase64 } from "../support/program/resources";
 import { itInFullRun } from "../support/runner/scope";
 import { execute } from "../support/system/machine";
 
@@ -39,6 +40,18 @@ describe("discovery from pods, with servers on ECS, and agents and the cache in 
       assert.deepEqual([report.stack, listChecks(report, "warning")], ["agents", []]);
     });
   }
+
+  it("has the management token in no Kubernetes object", async () => {
+    const [token = ""] = await Promise.all(
+      testbed.servers.map((server) => server.run(`cat ${testbed.deployment.tokenFile}`)),
+    );
+    const args = ["get", "secrets,configmaps,jobs,pods", "--all-namespaces"];
+    const { items } = await testbed.kubectl.json<{ items: { data?: Record<string, string> }[] }>(args);
+
+    const decoded = items.flatMap(({ data = {} }) => Object.values(data).map(decodeBase64));
+    assert.match(token.trim(), /^[\da-f-]{36}$/);
+    assert.ok(!JSON.stringify([items, decoded]).includes(token.trim()));
+  });
 
   itInFullRun("passes verify after the management token is rotated in both stacks", async () => {
     const { cli, tokenFile } = testbed.deployment;

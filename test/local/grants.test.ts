@@ -1,5 +1,5 @@
-import { deepEqual, rejects } from "assert/strict";
-import { createLocalClient, getLocalServers } from "../../cli/local-cluster/contents";
+import { deepEqual, ok, rejects } from "assert/strict";
+import { createLocalClient, createLocalTransport, getLocalServers } from "../../cli/local-cluster/contents";
 import { syncGrants } from "../../lib/update/changes/acl";
 import { deriveAccessorId } from "../../lib/consul/acl/objects";
 import { buildAppRules, buildGrantObjects, getGrantOwner, Grant, StackName } from "../../lib/consul/acl/applications";
@@ -48,6 +48,29 @@ describe("syncGrants through a server's host", function () {
 
     await sync([buildGrant("orders", 1), ...many]);
     deepEqual(await filterExisting(1, 100, 199), [1, 100, 199]);
+  });
+
+  it("needs few Cloud Assistant commands to add an application to 20 and to 200", async () => {
+    const transport = createLocalTransport(getLocalServers(cluster));
+    let commands = 0;
+    const run: typeof transport.run = (...args) => {
+      commands++;
+      return transport.run(...args);
+    };
+    const overrides = { limits: cloudAssistantLimits, transport: { ...transport, run } };
+    const counted = createLocalClient(getLocalServers(cluster), overrides).send;
+
+    for (const [count, limit] of [
+      [20, 3],
+      [200, 10],
+    ] as const) {
+      const grants = Array.from({ length: count + 1 }, (_, i) => buildGrant(`app-${i}`, 100 + i));
+      await sync(grants.slice(1));
+
+      commands = 0;
+      await syncGrants(counted, getGrantOwner(prod), buildGrantObjects(prod, grants));
+      ok(commands <= limit, `${commands} commands for ${count} applications`);
+    }
   });
 
   it("rotates tokens and revokes unused ones, but not those of another stack", async () => {
