@@ -74,9 +74,9 @@ export class Grants extends pulumi.ComponentResource {
    * Revokes the previous tokens of the holder in `keep`, once `user` has the current one.
    * @param revision changes whenever `user` gets another token
    */
-  revokeKeptTokens(user: pulumi.Resource, revision: pulumi.Input<string>): void {
+  revokeKeptTokens(user: pulumi.Resource, revision: pulumi.Input<string>, parent: pulumi.Resource): void {
     const name = `${this.name}-revoke`;
-    const opts = { parent: this, dependsOn: user, hooks: createSyncHooks(name, this.revokeKept) };
+    const opts = { parent, dependsOn: user, hooks: createSyncHooks(name, this.revokeKept) };
     new pulumi.ComponentResource("consul:index:Revocation", name, markDestroy({ revision }), skipInRefresh(name, opts));
   }
 }

@@ -94,7 +94,7 @@ export class AccessTokens extends pulumi.ComponentResource {
    * @param revision changes whenever `user` gets another token
    */
   revokeReplacedToken(user: pulumi.Resource, revision: pulumi.Input<string>): void {
-    this.grants.revokeKeptTokens(user, revision);
+    this.grants.revokeKeptTokens(user, revision, this);
   }
 
   /** The service account of a pod through which the objects are applied. */
