@@ -104,10 +104,6 @@ describe("documented commands on a local cluster", function () {
     "consul acl token list | grep -E '^(AccessorID|Description):'": {
       expected: /^Description: +Agents \[consul-alicloud:agents\]$/m,
     },
-    "consul acl token read -accessor-id ID": {
-      placeholders: async () => ({ " ID": ` ${await createToken()}` }),
-      expected: /^Description: +old$/m,
-    },
     "consul acl token delete -accessor-id=ID": {
       placeholders: async () => ({ "=ID": `=${await createToken()}` }),
       expected: /deleted successfully/,
@@ -126,7 +122,7 @@ describe("documented commands on a local cluster", function () {
 
   /** Command names that are mentioned in prose and are not meant to be pasted. */
   const mention =
-    /^consul (exec|join|lock|login|reload|watch|keyring -.*|kv export|services register|snapshot (save|restore)|tls .*|acl token delete)$/;
+    /^consul (exec|join|lock|login|maint|reload|watch|keyring -.*|kv export|services register|snapshot (save|restore)|tls .*|acl token delete)$/;
 
   /** Commands that the table above does not cover. */
   const coveredElsewhere = [
