@@ -156,6 +156,7 @@ const table = {
   "local/spring-app": { tier: "full", needs: ["spring-app", "spring-stock", "nodes"] },
   "local/spring-team": { tier: "full", needs: ["spring-stock"] },
   "local/spring-webflux": { tier: "full", needs: ["spring-gateway"] },
+  "local/spring-retry": { tier: "full", needs: ["spring-caller"] },
   "local/spring-discovery": {
     tier: "full",
     needs: ["spring-stock", "spring-stock-5.1", "spring-stock-4.3", "spring-stock-2.2"],

@@ -9,7 +9,7 @@ import { getCacheHome } from "../../cli/tools/go-build";
 import { createOnce } from "../../cli/tools/lock";
 
 /** A client of docs/reference/clients.md. */
-type Client = "dubbo" | "micronaut" | "spring-gateway" | "patroni";
+type Client = "dubbo" | "micronaut" | "spring-caller" | "spring-gateway" | "patroni";
 
 /** An application that must be compiled, or have its dependencies installed, before it can run. */
 export type Example =
@@ -81,6 +81,7 @@ const recipes: Readonly<Record<Example, Recipe>> = {
   "node-app": npm,
   dubbo: { ...mavenClasses, directory: "test/support/clients/dubbo" },
   micronaut: { ...mavenClasses, directory: "test/support/clients/micronaut" },
+  "spring-caller": { ...mavenClasses, directory: "test/support/clients/spring-caller" },
   "spring-gateway": { ...mavenClasses, directory: "test/support/clients/spring-gateway" },
   patroni: { ...pip, directory: "test/support/clients/patroni" },
 };
