@@ -18,7 +18,7 @@ module.exports = {
     "hack/site/.vitepress/config.mjs",
     "test/**/*.test.ts",
     "test/support/runner/{preload.js,prepare-tools.ts}",
-    "test/support/engine/{consul-region,contract-program,kwok-pods,language-host,provider-host,region,slow-region}.ts",
+    "test/support/engine/{consul-region,contract-program,kwok-pods,kwok-region,language-host,provider-host,region,slow-region}.ts",
     "test/support/engine/failures/{automation.ts,plugin.ts}",
     "test/support/alert-model/real-cluster.ts",
     "test/support/e2e/pods/*.js",

@@ -148,7 +148,7 @@ describe("the agents' stack on Kubernetes", function () {
     defer(() => alicloud.stop());
     Object.assign(project.envVars, alicloud.env, { ACK_KUBECONFIG_FILE: kube.kubeconfigFile });
 
-    project.useFakeServers();
+    project.useFakeServers("kwok-region");
     project.editConfig((config) => {
       config["consul:cluster"] = { ackClusterId };
       config["consul:dns"] = { coredns: "patch", clusterIp: "172.21.0.53" };

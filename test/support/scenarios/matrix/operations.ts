@@ -222,7 +222,7 @@ export const operations: Readonly<Record<string, Operation>> = {
   },
   applications: {
     title: "applications",
-    description: "create one application's token and revoke another's, with the script of the Kubernetes Job",
+    description: "create one application's token and revoke another's, with acl.sh",
     prepare: (testbed) => grantOnly(testbed, "old"),
     run: (testbed) => grantOnly(testbed, "new"),
     verify: async ({ cluster }) => {
@@ -234,8 +234,8 @@ export const operations: Readonly<Record<string, Operation>> = {
     notApplicable: {
       ...downloadsNothing,
       behind: runsWithoutUp.behind,
-      interrupted: "Kubernetes completes the Job even if the `up` that created it is killed",
-      twice: "Kubernetes runs one Job for both",
+      interrupted: "this column runs no `up`; test/engine/app-tokens.test.ts kills one",
+      twice: "this column runs no `up`",
     },
   },
   snapshot: {

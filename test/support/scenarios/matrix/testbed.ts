@@ -159,7 +159,7 @@ export class Testbed {
     });
   }
 
-  /** Syncs application policies and tokens like the Kubernetes Job, which knows the servers but not the leader. */
+  /** Syncs application policies and tokens with acl.sh, which knows the servers but not the leader. */
   async syncApplicationAcls(objects: readonly AclObject[], owner: string): Promise<void> {
     const { cluster } = this;
     const dir = join(cluster.dir, "applications");
