@@ -1,4 +1,4 @@
-import { equal } from "assert/strict";
+import { match } from "assert/strict";
 import type { TestCluster } from "./cluster";
 
 /** A token reviewer's JWT for a Kubernetes auth method. Consul parses it, but does not verify it. */
@@ -6,10 +6,12 @@ export const reviewerJwt: string = [{ alg: "RS256" }, { sub: "reviewer" }, {}]
   .map((part) => Buffer.from(JSON.stringify(part)).toString("base64url"))
   .join(".");
 
-/** Whether `server-1` accepts an ACL token. Throws if the server neither accepts nor denies it. */
+/** Whether `server-1` accepts an ACL token. Throws on any error except that the token does not exist. */
 export async function isTokenValid(cluster: TestCluster, token: string): Promise<boolean> {
   const url = `${cluster.api("server-1").address}/v1/acl/token/self`;
-  const { status } = await fetch(url, { headers: { "X-Consul-Token": token } });
-  if (status !== 200) equal(status, 403);
-  return status === 200;
+  const response = await fetch(url, { headers: { "X-Consul-Token": token } });
+  if (response.ok) return true;
+
+  match(`${response.status} ${await response.text()}`, /^403 .*ACL not found/);
+  return false;
 }
