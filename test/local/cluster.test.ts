@@ -360,7 +360,9 @@ describe("a local cluster created by the program", function () {
     const page = createServer((_, response) => response.writeHead(503).end('{"db":"orders@rm-private.example"}'));
     await once(page.listen(0, "127.0.0.1"), "listening");
     const url = `http://127.0.0.1:${(page.address() as AddressInfo).port}/health`;
-    await cluster.api("agent-1").put("agent/service/register", { Name: "web", Check: { HTTP: url, Interval: "1s" } });
+    // An agent delays new output by minutes, unless the status changes too.
+    const Check = { HTTP: url, Interval: "1s", Status: "passing" };
+    await cluster.api("agent-1").put("agent/service/register", { Name: "web", Check });
 
     try {
       const output = await cluster.waitFor("the check has not run", async () => {

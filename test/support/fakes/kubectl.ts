@@ -7,7 +7,7 @@ const name = "consul-agent-x7k2p";
 /** Writes a kubectl into `directory`, for one agent pod: a local shell that reaches Consul at `address`. */
 export function fakeAgentKubectl(directory: string, address: string, isReady = true): void {
   const conditions = [{ type: "Ready", status: isReady ? "True" : "False" }];
-  const items = [{ metadata: { name }, status: { phase: "Running", conditions } }];
+  const items = [{ metadata: { name }, spec: { nodeName: "node-1" }, status: { phase: "Running", conditions } }];
 
   const script = `#!/bin/sh
 while case $1 in --*) true ;; *) false ;; esac; do shift; done

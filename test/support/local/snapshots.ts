@@ -1,5 +1,5 @@
 import { execFile } from "child_process";
-import { mkdirSync, symlinkSync, writeFileSync } from "fs";
+import { existsSync, mkdirSync, symlinkSync, writeFileSync } from "fs";
 import { delimiter, join } from "path";
 import { promisify } from "util";
 import { Cluster } from "../../../cli/local-cluster/supervisor";
@@ -26,9 +26,10 @@ export async function takeSnapshot(
     // An earlier call created the link.
   }
 
-  // The scripts must be in the same directory, as on an instance.
-  writeFileSync(join(bin, "snapshot.sh"), readScript("host/shared/snapshot.sh"));
-  writeFileSync(join(bin, "oss-put.sh"), readScript("host/shared/oss-put.sh"));
+  // The scripts must be in the same directory, as on an instance. Another call may be running them.
+  for (const script of ["snapshot.sh", "oss-put.sh"] as const) {
+    if (!existsSync(join(bin, script))) writeFileSync(join(bin, script), readScript(`host/shared/${script}`));
+  }
 
   const { address } = cluster.node(server);
   const { stdout } = await promisify(execFile)(
