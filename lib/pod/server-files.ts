@@ -8,6 +8,7 @@ import type { Command } from "../consul/commands";
 import { ConfigTree, omitKeys } from "../consul/config/tree";
 import { getKeyringPaths } from "../consul/config/gossip";
 import { buildHostMetricsFiles } from "../consul/config/host-metrics";
+import { withFrequentRaftSnapshots } from "../consul/config/raft-snapshots";
 import { ConsulNode, getFileContent } from "../consul/node";
 import { readApiScript, readScript, stripComments } from "../consul/scripts";
 import { buildWatchdogArgs, watchdogDir } from "../consul/config/watchdog";
@@ -61,7 +62,8 @@ export function buildServerSecretFiles(
 ): RevisedFiles {
   const files: Record<string, string> = { "management-token": managementToken };
 
-  for (const [pod, node] of Object.entries(nodesByPod)) {
+  for (const [pod, server] of Object.entries(nodesByPod)) {
+    const node = withFrequentRaftSnapshots(server);
     for (const name of sharedFiles) files[name] = getFileContent(node, name);
     for (const name of ownFiles) files[`${pod}.${name}`] = getFileContent(node, name);
 

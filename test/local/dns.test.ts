@@ -189,6 +189,39 @@ describe("DNS for pods", function () {
     await waitForReply("db.service.consul", (reply) => reply.rcode === "NXDOMAIN");
   });
 
+  it("never returns an address from before the last minute while all servers restart", async () => {
+    const agent = { address: `${prefix}.21`, port: ports.dns };
+    const servers = cluster.nodes.filter(({ role }) => role === "server").map(({ name }) => name);
+    const readRaftStats = async (server: string): Promise<Record<string, string>> =>
+      (await cluster.api(server).get<{ Stats: { raft: Record<string, string> } }>("agent/self")).Stats.raft;
+    const moveTo = async (Address: string): Promise<void> => {
+      await cluster.api("agent-1").put("agent/service/register", { Name: "moved", Port: 80, Address });
+      await cluster.waitFor("the service has not moved", async () =>
+        deepEqual(addresses(await queryDns(agent, "moved.service.consul")), [Address]),
+      );
+    };
+
+    await moveTo("10.0.0.8");
+    // A longer log takes longer to replay.
+    for (let i = 0; i < 500; i++) await cluster.api("server-1").put(`kv/load/${i}`, "x");
+    await moveTo("10.0.0.9");
+
+    const moveIndex = Number((await readRaftStats(await cluster.waitForLeader())).last_log_index);
+    await cluster.waitFor("a server has no Raft snapshot of the move", async () => {
+      for (const server of servers) ok(Number((await readRaftStats(server)).last_snapshot_index) >= moveIndex, server);
+    });
+
+    await Promise.all(servers.map((name) => cluster.kill(name)));
+    for (const name of servers) cluster.start(name);
+
+    const answers: string[] = [];
+    for (const deadline = Date.now() + 120_000; answers.length < 200 && Date.now() < deadline; await sleep(10)) {
+      const reply = await queryDns(agent, "moved.service.consul").catch(() => undefined);
+      if (reply && reply.rcode !== "SERVFAIL") answers.push(addresses(reply).join() || reply.rcode);
+    }
+    deepEqual([...new Set(answers)], ["10.0.0.9"]);
+  });
+
   it("renders the stub domain as a complete Corefile server block", () => {
     match(
       renderStubDomain({ address: "10.96.0.53", port: 53 }),

@@ -23,7 +23,8 @@ const servers = ["server-1", "server-2", "server-3"];
 
 describe("snapshot and restore, on a real cluster", function () {
   this.timeout(600_000);
-  const cluster = useCluster({ agents: 2 });
+  // As on ECS, so that Raft takes a snapshot only on request.
+  const cluster = useCluster({ agents: 2, serverSettings: { extraConfig: { raft_snapshot_threshold: 16_384 } } });
   const { tempDir: directory } = cluster;
   const snapshots = join(directory, "snapshots");
 

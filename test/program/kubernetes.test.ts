@@ -1,8 +1,9 @@
 import { deepEqual, equal } from "assert/strict";
 import { runFixture } from "../../cli/offline/fixtures";
 import { RegisteredResource } from "../../cli/offline/resource-recorder";
+import { stackConfig } from "../../cli/project/stack-file";
 import { editConfigBlock } from "../support/program/edit";
-import { getResource } from "../support/program/resources";
+import { getResource, readSecretData } from "../support/program/resources";
 
 interface Container {
   readonly env: { readonly name: string; readonly valueFrom?: object }[];
@@ -33,6 +34,27 @@ describe("servers on Kubernetes", () => {
       { waitFor: metadata.annotations["pulumi.com/waitFor"], ...spec.updateStrategy },
       { waitFor: "jsonpath={.metadata.uid}", type: "OnDelete" },
     );
+  });
+
+  async function readSnapshotThresholds(extraConfig: object): Promise<{ reloaded: unknown; atStart: unknown }> {
+    const config = stackConfig("dev");
+    editConfigBlock(config, "servers", (block) => (block.extraConfig = extraConfig));
+    const run = await runFixture("dev", undefined, undefined, config);
+
+    const read = (json = ""): unknown => (JSON.parse(json) as Record<string, unknown>).raft_snapshot_threshold;
+    const startupFiles = getResource(run, "consul-server-config").inputs.data as Record<string, string>;
+    return {
+      reloaded: read(readSecretData(run, "consul-server-secrets")["consul-server-2.secrets.json"]),
+      atStart: read(startupFiles["consul.json"]),
+    };
+  }
+
+  it("take a Raft snapshot after every change, which they are told without a restart", async () => {
+    deepEqual(await readSnapshotThresholds({}), { reloaded: 1, atStart: undefined });
+  });
+
+  it("keep the snapshot threshold of extraConfig", async () => {
+    deepEqual(await readSnapshotThresholds({ raft_snapshot_threshold: 500 }), { reloaded: undefined, atStart: 500 });
   });
 
   it("expose port 8503 on the pods and the headless Service only if gRPC is enabled", async () => {
