@@ -1,4 +1,4 @@
-import { deepEqual, doesNotMatch, equal, match } from "assert/strict";
+import { deepEqual, doesNotMatch, equal, match, rejects } from "assert/strict";
 import { mkdirSync, readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import { parse } from "yaml";
@@ -207,6 +207,19 @@ describe("the stack file that adopt writes for existing servers", function () {
     ]);
   }
 
+  /** Follows docs/operations/two-stacks.md#remove-an-agent-stack. */
+  async function removeStack(stack: string, server: string): Promise<void> {
+    const destroy = `destroy -s ${stack} --yes --skip-preview`;
+    const ownerLabel = /\[consul-alicloud:apps:/;
+    match(await request(server, "GET", "acl/tokens"), ownerLabel);
+    await rejects(stacks.pulumi(destroy), /protected/);
+
+    stacks.configure(stack, { "consul:agents": undefined, "consul:dns": undefined, "consul:contents": undefined });
+    await stacks.up(stack);
+    doesNotMatch(await request(server, "GET", "acl/tokens"), ownerLabel);
+    await stacks.pulumi(destroy);
+  }
+
   for (const [description, scenario] of Object.entries(scenarios)) {
     (scenario.core ? it : itInFullRun)(`works for a server with ${description}`, async () => {
       const server = await startScenario(scenario);
@@ -250,6 +263,8 @@ describe("the stack file that adopt writes for existing servers", function () {
           equal(await runInVpc(process.execPath, ["-e", lookup]), "10.9.8.7");
         });
       }
+
+      if (scenario.token === "managementToken") await removeStack(stack, server);
     });
   }
 });
