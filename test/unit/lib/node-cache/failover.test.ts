@@ -1,5 +1,14 @@
 import assert from "assert/strict";
-import { atIndex, byConsistency, delayed, FakeAgent, noLeader, useFakeNginx } from "../../../support/fakes/nginx";
+import {
+  atIndex,
+  byConsistency,
+  callScript,
+  createRequest,
+  delayed,
+  FakeAgent,
+  noLeader,
+  useFakeNginx,
+} from "../../../support/fakes/nginx";
 
 const service = "/v1/health/service/orders";
 const key = "/v1/kv/config/orders/data";
@@ -21,6 +30,8 @@ function withServers(statuses: readonly number[], copy: FakeAgent, leader = ""):
 
 const withoutQuorum = (copy: FakeAgent) => withServers([alive, failed, failed], copy);
 const inElection = (copy: FakeAgent) => withServers([alive, alive, failed], copy);
+const elected: FakeAgent = (url, token) =>
+  atIndex(9, url === "/v1/status/leader" ? '"10.0.0.1:8300"' : "elected")(url, token);
 
 describe("the cache's choice of an answer", () => {
   const nginx = useFakeNginx();
@@ -32,7 +43,7 @@ describe("the cache's choice of an answer", () => {
 
   /** Reads a path while a leader is elected after 5 s. */
   function readDuringElection(path: string): Promise<string> {
-    setTimeout(() => nginx.setAgents(atIndex(9, "elected")), 5000);
+    setTimeout(() => nginx.setAgents(elected), 5000);
     return nginx.send(path);
   }
 
@@ -62,6 +73,20 @@ describe("the cache's choice of an answer", () => {
     nginx.local = atIndex(1, "local");
     await nginx.advance(3000);
     assert.equal(await nginx.send(service), "200 local");
+  });
+
+  it("sends one trial at a time to an agent that has timed out", async () => {
+    nginx.local = delayed(9000, noLeader);
+    nginx.other = atIndex(1, "other");
+    for (let count = 0; count < 5; count++) await nginx.send(service);
+
+    assert.equal(nginx.fetched.filter((request) => request.startsWith("local")).length, 2);
+  });
+
+  it("repeats a lookup through the proxy if the node's address has reached the agent's connection limit", async () => {
+    nginx.setAgents(() => ({ status: 429 }));
+
+    assert.equal(await nginx.send(service), "@local");
   });
 
   it("gives the local agent's error if it has no answer, but closes a read of configuration", async () => {
@@ -148,6 +173,13 @@ describe("the cache's choice of an answer", () => {
       });
     }
 
+    it("waits if both agents hang, because their server may be the only one that does", async () => {
+      await store(key, atIndex(5));
+      nginx.setAgents(delayed(9000, noLeader));
+
+      assert.equal(await readDuringElection(key), "200 elected");
+    });
+
     it("gives a single key that exists without waiting", async () => {
       await store(key, atIndex(5, "stored"));
       nginx.setAgents(inElection(atIndex(6, "copy")));
@@ -160,6 +192,22 @@ describe("the cache's choice of an answer", () => {
       nginx.setAgents(inElection(atIndex(6)));
 
       assert.equal(await readDuringElection(key), "200 elected");
+    });
+
+    it("gives the error for an unknown datacenter without waiting", async () => {
+      const unknown = { status: 500, body: "No path to datacenter" };
+      nginx.setAgents((url, token) => (url.includes("dc=") ? unknown : inElection(noLeader)(url, token)));
+
+      assert.equal(await readDuringElection(`${key}?dc=typo`), "500 No path to datacenter");
+    });
+
+    it("lets 300 reads wait, and closes the others", async () => {
+      nginx.setAgents(inElection(atIndex(5)));
+      setTimeout(() => nginx.setAgents(elected), 200);
+      const requests = Array.from({ length: 302 }, () => createRequest(folder));
+      await nginx.waitFor(Promise.all(requests.map((request) => callScript("handlers", "route", request))));
+
+      assert.equal(requests.filter(({ location }) => location === "@close").length, 2);
     });
 
     it("gives up on servers that elect no leader, and waits again in the next election", async () => {

@@ -1,5 +1,12 @@
 import assert from "assert/strict";
-import { atIndex, callScript, describeOutcome, noLeader, useFakeNginx } from "../../../support/fakes/nginx";
+import {
+  atIndex,
+  callScript,
+  describeOutcome,
+  FakeRequest,
+  noLeader,
+  useFakeNginx,
+} from "../../../support/fakes/nginx";
 
 const service = "/v1/health/service/orders";
 const key = "/v1/kv/config/orders/data";
@@ -36,6 +43,22 @@ describe("the cache's routes", () => {
     assert.equal(await nginx.send(`${key}?index=5`), "@local");
   });
 
+  it("gives the error for a folder with a lock, instead of closing the connection", async () => {
+    const folder = "/v1/kv/config/job/?recurse";
+    nginx.local = atIndex(5, '[{"Session": "a"}]');
+    await nginx.send(folder);
+
+    nginx.local = noLeader;
+    assert.equal(await nginx.send(folder), "500 No cluster leader");
+  });
+
+  it("streams a lookup whose last answer was too large to store", async () => {
+    nginx.local = atIndex(5, "x".repeat(1024 * 1024 + 1));
+    await nginx.send(service);
+
+    assert.equal(await nginx.send(service), "@large");
+  });
+
   it("makes a watch of keys consistent, unless it is stale", async () => {
     const getUri = async (path: string) => (await nginx.route(path)).variables.lookup_uri;
 
@@ -61,8 +84,8 @@ describe("the cache's routes", () => {
     });
 
     /** Passes the agent's response through the filters of `@watch`. */
-    async function receive(index: number, body: string): Promise<string> {
-      const request = await nginx.route(`${service}?index=5`);
+    async function receive(index: number, body: string, watch?: FakeRequest): Promise<string> {
+      const request = watch ?? (await nginx.route(`${service}?index=5`));
       Object.assign(request, { status: 200, headersOut: { "X-Consul-Index": String(index) } });
 
       callScript("stream", "filterHeaders", request);
@@ -80,6 +103,22 @@ describe("the cache's routes", () => {
 
       nginx.local = atIndex(4, "restored");
       assert.equal(await nginx.send(`${service}?index=5`), "200 restored");
+    });
+
+    it("does not doubt its answer because of a watch that started before it was stored", async () => {
+      const lateWatch = await nginx.route(`${service}?index=4`);
+      await receive(6, "changed");
+
+      assert.equal(await receive(5, "late", lateWatch), "200 changed (stale)");
+      assert.equal(await nginx.send(`${service}?index=6`), "@watch");
+    });
+
+    it("stores a lower index only from a consistent watch", async () => {
+      await receive(4, "behind", await nginx.route(`${service}?index=9`));
+      assert.equal(await nginx.send(service), "200 stored (stale)");
+
+      await receive(4, "restored", await nginx.route(`${service}?index=3&consistent`));
+      assert.equal(await nginx.send(service), "200 restored (stale)");
     });
 
     it("outlasts an outage only for health and the catalog", async () => {
@@ -129,6 +168,20 @@ describe("the cache's routes", () => {
     it("drops it after a later change on the node, or a heartbeat of its pod", async () => {
       assert.equal((await registerDuringRestart("/v1/agent/service/deregister/a", "10.0.0.2")).location, "@close");
       assert.equal((await registerDuringRestart(heartbeat)).location, "@close");
+    });
+
+    it("believes a denial only if the agent can reach a server", async () => {
+      const deny = async () => {
+        const request = await put(register);
+        await nginx.waitFor(callScript("registration", "handleDenial", request));
+        return request.location;
+      };
+
+      nginx.local = noLeader;
+      assert.equal(await deny(), "@close");
+
+      nginx.local = () => ({ status: 200 });
+      assert.equal(await deny(), "@forward");
     });
 
     it("drops it after 10 s", async () => {

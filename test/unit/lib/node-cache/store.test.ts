@@ -185,6 +185,17 @@ describe("the cache's stored answers", () => {
     assert.equal(await nginx.send(folder), "@close");
   });
 
+  it("are not replaced by a slow read that started earlier", async () => {
+    nginx.local = delayed(500, atIndex(5, "earlier"));
+    const slowRead = callScript("handlers", "route", createRequest(service));
+    nginx.local = atIndex(5, "later");
+    await nginx.send(service);
+    await nginx.waitFor(slowRead);
+
+    nginx.local = noLeader;
+    assert.equal(await nginx.send(service), "200 later (stale)");
+  });
+
   it("do not come back with a slow read that started before a write", async () => {
     nginx.local = delayed(500, atIndex(5, "stored"));
     const slowRead = callScript("handlers", "route", createRequest(key));
