@@ -1,4 +1,4 @@
-import { Figures } from "../../test/support/e2e/samples";
+import { Figures, secondsPerSample } from "../../test/support/e2e/samples";
 import { removalNote, ScenarioResult } from "../../test/support/scenarios/pods/scenario";
 import { formatMarkdownTable } from "../bench/markdown";
 import { findHeading, headings } from "./groups";
@@ -52,7 +52,7 @@ function formatRow(row: Row): string[] {
     deploymentKeys.map((key) => row[key]?.figures[figure] ?? (row.errors?.[key] ? "?" : "–")).join("/");
 
   const notes = resultKeys.flatMap((key) => {
-    const calls = key === "withoutController" && row[key] && `${formatCalls(row, key)} calls failed`;
+    const calls = key === "withoutController" && row[key] && `traffic lost: ${formatCalls(row, key)}`;
     const missed = listMissedTargets(row, key).map((target) => `**target missed: ${target}**`);
     const parts = [calls, row[key]?.note, row.errors?.[key] && "**not measured**", ...missed].filter(Boolean);
     return parts.length > 0 ? [`${resultLabels[key]}: ${parts.join(", ")}`] : [];
@@ -85,9 +85,12 @@ export function listFailures(rows: readonly Row[]): string[] {
   );
 }
 
-export function getFailureRate(row: Row, key: ResultKey = "result"): number {
-  const { failedCalls = 0, samples = 0 } = row[key]?.figures ?? {};
-  return samples === 0 ? 0 : failedCalls / samples;
+/** Each of the testbed's three nodes has a probe. */
+const callsPerSecond = 3 / secondsPerSample;
+
+/** How long a total outage would take to fail as many calls. Unlike a percentage, it does not depend on how long we watch. */
+export function getSecondsLost(row: Row, key: ResultKey = "result"): number {
+  return (row[key]?.figures.failedCalls ?? 0) / callsPerSecond;
 }
 
 function formatCalls(row: Row, key: ResultKey): string {
@@ -95,8 +98,8 @@ function formatCalls(row: Row, key: ResultKey): string {
   if (result === undefined) return "–";
 
   const { failedCalls, samples } = result.figures;
-  const percentage = Number((100 * getFailureRate(row, key)).toPrecision(2));
-  const parts = [`${percentage}% (${failedCalls} of ${samples})`];
+  const seconds = Number(getSecondsLost(row, key).toFixed(1));
+  const parts = [`${seconds} s (${failedCalls} of ${samples})`];
   if (!result.hasRecovered) parts.push(describeLastingFault(result.figures));
   if (listMissedTargets(row, key).length > 0) parts.push("**misses a target**");
   return parts.join(", ");
@@ -109,9 +112,9 @@ function describeLastingFault({ missingSeconds, deadSeconds }: Figures): string 
     : "and **a dead instance stays listed**";
 }
 
-/** Formats the manual's tables: the failed calls of each event, worst first, beside the hand-built deployment's. */
+/** Formats the manual's tables: the traffic lost in each event, worst first, beside the hand-built deployment's. */
 export function formatSummary(rows: readonly Row[]): string {
-  const worstFirst = [...rows].sort((a, b) => getFailureRate(b) - getFailureRate(a));
+  const worstFirst = [...rows].sort((a, b) => getSecondsLost(b) - getSecondsLost(a));
 
   const sections = headings.flatMap((heading) => {
     const cells = worstFirst
@@ -119,7 +122,7 @@ export function formatSummary(rows: readonly Row[]): string {
       .map((row) => [row.event, formatCalls(row, "result"), formatCalls(row, "baseline")]);
     if (cells.length === 0) return [];
 
-    return `## ${heading}\n\n${formatMarkdownTable(["Event", "Failed calls", "Hand-built"], cells)}`;
+    return `## ${heading}\n\n${formatMarkdownTable(["Event", "Traffic lost", "Hand-built"], cells)}`;
   });
   return sections.join("\n\n");
 }
@@ -140,7 +143,7 @@ export function formatComparison(rows: readonly Row[]): string {
   ];
 
   return formatMarkdownTable(
-    ["Event", "Failed calls", "Healthy instance missing", "Failed calls, hooks", "Healthy instance missing, hooks"],
+    ["Event", "Traffic lost", "Healthy instance missing", "Traffic lost, hooks", "Healthy instance missing, hooks"],
     rows
       .filter((row) => row.withoutController !== undefined)
       .map((row) => [row.event, ...formatCells(row, "result"), ...formatCells(row, "withoutController")]),

@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from "fs";
 import { join } from "path";
 import { KubeNode } from "./node";
 
-const secondsPerSample = 0.5;
+export const secondsPerSample = 0.5;
 
 export interface Outcome {
   readonly addresses?: readonly string[];

@@ -8,7 +8,7 @@ import {
   formatComparison,
   formatRemovalTimes,
   formatSummary,
-  getFailureRate,
+  getSecondsLost,
   listFailures,
   listWorseFigures,
 } from "../../../../hack/availability/table";
@@ -61,20 +61,23 @@ describe("availability results", () => {
     }
   });
 
-  it("are grouped by what fails, with the highest percentage first", () => {
-    const measure = (failedCalls: number) => ({ ...met, figures: { ...met.figures, failedCalls, samples: 3000 } });
+  it("are grouped by what fails, with the most seconds of traffic lost first", () => {
+    const measure = (failedCalls: number, samples: number) => ({
+      ...met,
+      figures: { ...met.figures, failedCalls, samples },
+    });
     const summary = formatSummary([
-      { event: "A new event", result: measure(0) },
-      { event: "A node's cache crashes", result: measure(1) },
-      { event: "A node's cache hangs", result: measure(3000) },
+      { event: "A new event", result: measure(0, 3000) },
+      { event: "A node's cache crashes", result: measure(1, 2) },
+      { event: "A node's cache hangs", result: measure(60, 3000) },
     ]);
 
-    deepEqual(summary.match(/^## .*|\S+% \(.*?\)/gm), [
+    deepEqual(summary.match(/^## .*|\S+ s \(.*?\)/gm), [
       "## A node, its agent or its cache fails",
-      "100% (3000 of 3000)",
-      "0.033% (1 of 3000)",
+      "10 s (60 of 3000)",
+      "0.2 s (1 of 2)",
       "## Other events",
-      "0% (0 of 3000)",
+      "0 s (0 of 3000)",
     ]);
   });
 
@@ -96,7 +99,7 @@ describe("availability results", () => {
 
   it("are in the README if they are among the two worst, or do not recover", () => {
     const readme = readFileSync(join(programDir, "README.md"), "utf8");
-    const rows = readResults().sort((a, b) => getFailureRate(b) - getFailureRate(a));
+    const rows = readResults().sort((a, b) => getSecondsLost(b) - getSecondsLost(a));
     const worst = rows.filter(({ result }, rank) => rank < 2 || result?.hasRecovered === false);
 
     deepEqual(
