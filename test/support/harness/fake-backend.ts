@@ -3,8 +3,11 @@ import { join } from "path";
 import type { StoredResource } from "../../../lib/update/cluster-state";
 import { useTempDirPerTest } from "../runner/temp-dir";
 
-/** Puts a `pulumi` on PATH that lists and exports stacks. @returns a function that sets their states, by stack name */
-export function useFakeBackend(): (states: Readonly<Record<string, readonly StoredResource[]>>) => void {
+/** By stack name. Undefined for a stack whose export fails. */
+type States = Readonly<Record<string, readonly StoredResource[] | undefined>>;
+
+/** Puts a `pulumi` on PATH that lists and exports stacks. @returns a function that sets their states */
+export function useFakeBackend(): (states: States) => void {
   const directory = useTempDirPerTest();
   let path: string | undefined;
 
@@ -19,7 +22,7 @@ export function useFakeBackend(): (states: Readonly<Record<string, readonly Stor
   return (states) => {
     writeFileSync(join(directory, "list"), JSON.stringify(Object.keys(states).map((name) => ({ name }))));
     for (const [name, resources] of Object.entries(states)) {
-      writeFileSync(join(directory, `${name}.json`), JSON.stringify({ deployment: { resources } }));
+      if (resources) writeFileSync(join(directory, `${name}.json`), JSON.stringify({ deployment: { resources } }));
     }
   };
 }

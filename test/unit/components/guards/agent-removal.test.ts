@@ -118,6 +118,12 @@ describe("the preflight of removed agents", () => {
         /would lose their registrations, which these pods still use: shop\/orders-1\. Set it back to \/var\/lib\/consul-agent\./,
       ));
 
+    it("rejects a move to the parent, a subdirectory or a name that starts the same", async () => {
+      for (const path of ["/var/lib", "/var/lib/consul-agent/data", "/var/lib/consul-agent-2"]) {
+        await rejects(check(withPath(path)), /hostDataPath has changed/, path);
+      }
+    });
+
     it("passes another spelling of the same directory", () => check(withPath("/var/lib/consul-agent/")));
 
     it("passes it if no pod is connected", async () => {

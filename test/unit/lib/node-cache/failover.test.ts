@@ -281,6 +281,13 @@ describe("the cache's choice of an answer", () => {
       }
     });
 
+    it("keeps its answer if a copy with a higher index is too old to give", async () => {
+      await store(folder, atIndex(5, "stored"));
+      nginx.setAgents(withoutQuorum(atIndex(6, "expired", { "X-Consul-LastContact": 3_600_001 })));
+
+      assert.equal(await nginx.send(folder), "200 stored (stale)");
+    });
+
     it("gives no copy of a key that was held as a lock, or to a read that limits its age", async () => {
       await store(key, atIndex(5, '[{"Session": "a"}]'));
       nginx.setAgents(withoutQuorum(atIndex(6, "copy")));

@@ -74,6 +74,19 @@ describe("queryOrphanedAclObjects", () => {
     deepEqual(listRevoked(lines), []);
   });
 
+  it("prints no command while a stack that cannot be read may be the owner", async () => {
+    setStates({ team: undefined, other: withJob("other") });
+    const lines = await query(listObjects("team"));
+
+    match(lines.join(), /^cannot check for ACL tokens whose stack is gone: /);
+    deepEqual(listRevoked(lines), []);
+  });
+
+  it("ignores a stack that cannot be read if another one is the owner", async () => {
+    setStates({ team: undefined, renamed: withRecord("renamed", "team") });
+    deepEqual(await query(listObjects("team")), []);
+  });
+
   it("prints a command if every stack has another ID, or no tokens", async () => {
     setStates({ team: withRecord("team", "other"), old: withJob("old"), destroyed: [] });
     deepEqual(listRevoked(await query(listObjects("team"))), ["token/orders", "policy/orders"]);

@@ -1,5 +1,8 @@
-import { equal, match } from "assert/strict";
-import { assessLostDisks, Survivor } from "../../../../../lib/update/guards/lost-disks";
+import { deepEqual, equal, match, rejects } from "assert/strict";
+import { assessLostDisks, checkLostDisks, Survivor } from "../../../../../lib/update/guards/lost-disks";
+import type { ServersUpdate } from "../../../../../lib/update/update";
+import { describeResource, describeState } from "../../../../support/fakes/preflight";
+import { createScriptedServers } from "../../../../support/fakes/scripted-servers";
 
 const listServers = (count: number): string[] => Array.from({ length: count }, (_, i) => `consul-${i + 1}`);
 
@@ -36,4 +39,60 @@ describe("an update that would create data disks", () => {
 
     match(message, /^consul-1, consul-3 have no data disk.* elect consul-2, .*Run `npm run recover`.*quorum-lost\.md/);
   });
+});
+
+describe("checkLostDisks", () => {
+  const servers = listServers(3);
+  const error = /consul-1, consul-3 have no data disk/;
+
+  interface Situation {
+    /** The servers whose disks are in the state. A disk's ID is its server's name. */
+    readonly stored?: readonly string[];
+    /** The disks in ECS. Undefined if the call fails. */
+    readonly existing: readonly string[] | undefined;
+    readonly leader?: string;
+    readonly skipped?: string;
+    readonly hasClusterId?: boolean;
+  }
+
+  /** @returns the warnings */
+  async function check(situation: Situation): Promise<string[]> {
+    const { stored = servers, existing, leader = "", skipped, hasClusterId = true } = situation;
+    const warnings: string[] = [];
+    const update = {
+      transport: createScriptedServers(() => ({ output: JSON.stringify({ leader }) })),
+      gate: { isSkipped: (server: string) => server === skipped },
+      log: { warn: (message: string) => warnings.push(message) },
+    };
+    const listExistingDisks = () => (existing ? Promise.resolve([...existing]) : Promise.reject(new Error("timeout")));
+    const disks = stored.map((id) => describeResource("alicloud:ecs/ecsDisk:EcsDisk", `consul-${id}-data`, { id }));
+
+    await checkLostDisks(
+      update as unknown as ServersUpdate,
+      { listExistingDisks },
+      describeState(disks, { hasClusterId }),
+    );
+    return warnings;
+  }
+
+  it("rejects the update if ECS has lost most disks, although the state still lists them", () =>
+    rejects(check({ existing: ["consul-2"] }), error));
+
+  it("relies on the state if ECS does not respond", async () => {
+    await rejects(check({ stored: ["consul-2"], existing: undefined }), error);
+    deepEqual(await check({ existing: undefined }), []);
+  });
+
+  it("only warns if gate.skip lists the survivor", async () => {
+    match((await check({ existing: ["consul-2"], skipped: "consul-2" })).join(), error);
+  });
+
+  const allowed: Record<string, Situation> = {
+    "most disks exist": { existing: ["consul-1", "consul-2"] },
+    "the survivor reports a leader": { existing: ["consul-2"], leader: "10.0.0.2:8300" },
+    "the first deployment has not finished": { stored: ["consul-2"], existing: ["consul-2"], hasClusterId: false },
+  };
+  for (const [title, situation] of Object.entries(allowed)) {
+    it(`passes the update if ${title}`, async () => deepEqual(await check(situation), []));
+  }
 });
