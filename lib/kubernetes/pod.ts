@@ -73,7 +73,9 @@ interface Volume {
   readonly configMap?: Reference;
   readonly persistentVolumeClaim?: object;
   readonly secret?: { readonly secretName?: string };
-  readonly projected?: { readonly sources?: readonly { readonly secret?: Reference }[] };
+  readonly projected?: {
+    readonly sources?: readonly { readonly secret?: Reference; readonly configMap?: Reference }[];
+  };
 }
 
 interface Reference {

@@ -27,7 +27,9 @@ export function logsIn({ spec: { initContainers = [], containers, volumes = [] }
     ...env.map(({ valueFrom }) => valueFrom?.configMapKeyRef),
     ...envFrom.map(({ configMapRef }) => configMapRef),
   ]);
-  return [...configMaps, ...volumes.map(({ configMap }) => configMap)].some(
+  const sources = volumes.flatMap((volume) => [volume, ...(volume.projected?.sources ?? [])]);
+
+  return [...configMaps, ...sources.map(({ configMap }) => configMap)].some(
     (used) => used?.name === loginConfigMapName,
   );
 }

@@ -8,6 +8,10 @@ const specs: Record<string, (name: string) => object> = {
   "a container's envFrom": (name) => ({ containers: [{}, { envFrom: [{ configMapRef: { name } }] }] }),
   "an init container": (name) => ({ containers: [{}], initContainers: [{ envFrom: [{ configMapRef: { name } }] }] }),
   "a volume": (name) => ({ containers: [{}], volumes: [{}, { configMap: { name } }] }),
+  "a projected volume": (name) => ({
+    containers: [{}],
+    volumes: [{ projected: { sources: [{}, { configMap: { name } }] } }],
+  }),
 };
 
 describe("logsIn", () => {
