@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/consul/api"
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v4"
 )
 
 const (
@@ -78,8 +78,8 @@ func withTimeout(timeout time.Duration) (*api.QueryOptions, context.CancelFunc) 
 }
 
 func hasStatus(err error, code int) bool {
-	var status api.StatusError
-	return errors.As(err, &status) && status.Code == code
+	status, ok := errors.AsType[api.StatusError](err)
+	return ok && status.Code == code
 }
 
 func (a *app) sendHeartbeats() {
