@@ -159,11 +159,11 @@ const table = {
   "local/spring-retry": { tier: "full", needs: ["spring-caller"] },
   "local/spring-discovery": {
     tier: "full",
-    needs: ["spring-stock", "spring-stock-5.1", "spring-stock-4.3", "spring-stock-2.2"],
+    needs: ["spring-stock", "spring-stock-5.0", "spring-stock-4.3", "spring-stock-2.2"],
   },
   "local/spring-settings": {
     tier: "full",
-    needs: ["spring-stock", "spring-stock-5.1", "spring-stock-4.3", "spring-stock-3.1", "spring-stock-2.2"],
+    needs: ["spring-stock", "spring-stock-5.0", "spring-stock-4.3", "spring-stock-3.1", "spring-stock-2.2"],
   },
   "local/node-app": { tier: "full", needs: ["node-app"] },
   "local/go-app": { tier: "full", needs: ["go-app"] },

@@ -14,7 +14,7 @@ type Client = "dubbo" | "micronaut" | "spring-caller" | "spring-gateway" | "patr
 /** An application that must be compiled, or have its dependencies installed, before it can run. */
 export type Example =
   | "spring-app"
-  | `spring-stock${"" | "-2.2" | "-3.1" | "-4.3" | "-5.1"}`
+  | `spring-stock${"" | "-2.2" | "-3.1" | "-4.3" | "-5.0"}`
   | "python-app"
   | "go-app"
   | "node-app"
@@ -71,7 +71,7 @@ const recipes: Readonly<Record<Example, Recipe>> = {
   "spring-stock-2.2": { ...maven, directory: "examples/spring-stock", build: [...maven.build, "--file=pom-2.2.xml"] },
   "spring-stock-3.1": { ...maven, directory: "examples/spring-stock", build: [...maven.build, "--file=pom-3.1.xml"] },
   "spring-stock-4.3": { ...maven, directory: "examples/spring-stock", build: [...maven.build, "--file=pom-4.3.xml"] },
-  "spring-stock-5.1": { ...maven, directory: "examples/spring-stock", build: [...maven.build, "--file=pom-5.1.xml"] },
+  "spring-stock-5.0": { ...maven, directory: "examples/spring-stock", build: [...maven.build, "--file=pom-5.0.xml"] },
   "python-app": pip,
   "go-app": {
     versionCommands: [["go", "version"]],

@@ -14,8 +14,8 @@ type Env = Record<string, string>;
 const token = "0de50000-0000-4000-8000-0000000000d4";
 
 const versions = [
-  { version: "5.1", example: "spring-stock-5.1", mode: "heartbeat", registersAgain: false },
-  { version: "5.0", example: "spring-stock", mode: "heartbeat", registersAgain: false },
+  { version: "5.1", example: "spring-stock", mode: "heartbeat", registersAgain: false },
+  { version: "5.0", example: "spring-stock-5.0", mode: "heartbeat", registersAgain: false },
   { version: "4.3", example: "spring-stock-4.3", mode: "heartbeat", registersAgain: true },
   { version: "2.2", example: "spring-stock-2.2", mode: "http-check", registersAgain: false },
 ] as const;

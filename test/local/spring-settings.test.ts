@@ -22,8 +22,8 @@ const examples = {
   "2.2": "spring-stock-2.2",
   "3.1": "spring-stock-3.1",
   "4.3": "spring-stock-4.3",
-  "5.0": "spring-stock",
-  "5.1": "spring-stock-5.1",
+  "5.0": "spring-stock-5.0",
+  "5.1": "spring-stock",
 } as const;
 
 interface Metadata {

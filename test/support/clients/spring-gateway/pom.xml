@@ -4,15 +4,15 @@
   <parent>
     <groupId>org.springframework.boot</groupId>
     <artifactId>spring-boot-starter-parent</artifactId>
-    <version>4.0.9</version>
+    <version>4.2.0</version>
     <relativePath/>
   </parent>
   <groupId>demo</groupId>
   <artifactId>app</artifactId>
   <version>1</version>
   <properties>
-    <java.version>17</java.version>
-    <spring-cloud.version>2025.1.4</spring-cloud.version>
+    <java.version>25</java.version>
+    <spring-cloud.version>2026.0.0</spring-cloud.version>
   </properties>
   <dependencyManagement>
     <dependencies>

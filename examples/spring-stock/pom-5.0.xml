@@ -4,7 +4,7 @@
   <parent>
     <groupId>org.springframework.boot</groupId>
     <artifactId>spring-boot-starter-parent</artifactId>
-    <version>4.2.0</version>
+    <version>4.0.9</version>
     <relativePath/>
   </parent>
   <groupId>orders</groupId>
@@ -12,8 +12,8 @@
   <version>1</version>
   <properties>
     <java.version>17</java.version>
-    <!-- Spring Cloud Consul 5.1.0 -->
-    <spring-cloud.version>2026.0.0</spring-cloud.version>
+    <!-- Spring Cloud Consul 5.0.4 -->
+    <spring-cloud.version>2025.1.4</spring-cloud.version>
   </properties>
   <dependencyManagement>
     <dependencies>
