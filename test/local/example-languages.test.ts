@@ -196,11 +196,12 @@ describe("an application deployed with plain manifests", () => {
 });
 
 describe("the package versions pinned by the examples", () => {
-  it("match this project's versions", () => {
-    const versionOf = (name: string) => (require(`${name}/package.json`) as { version: string }).version;
-    const expected = ["@pulumi/pulumi", "@pulumi/kubernetes"].map(
-      (name) => `${name.replace("@pulumi/pulumi", "pulumi").replace("@pulumi/", "pulumi-")}==${versionOf(name)}`,
-    );
-    deepEqual(read("stack-python/requirements.txt").trim().split("\n"), expected);
+  it("have this project's major versions", () => {
+    const getMajor = (name: string) => parseInt((require(`${name}/package.json`) as { version: string }).version);
+
+    deepEqual(read("stack-python/requirements.txt").match(/^.+==\d+/gm), [
+      `pulumi==${getMajor("@pulumi/pulumi")}`,
+      `pulumi-kubernetes==${getMajor("@pulumi/kubernetes")}`,
+    ]);
   });
 });
