@@ -1,6 +1,6 @@
-import { deepEqual, equal, match, ok } from "assert/strict";
+import { deepEqual, doesNotMatch, equal, match, ok } from "assert/strict";
 import { execFile } from "child_process";
-import { symlinkSync } from "fs";
+import { readFileSync, symlinkSync, writeFileSync } from "fs";
 import { join } from "path";
 import { promisify } from "util";
 import { programDir } from "../../cli/project/paths";
@@ -21,7 +21,7 @@ import { checkOutOrSkip } from "../support/engine/project";
 import { readRegion } from "../support/engine/region";
 import { FakeBucket } from "../support/fakes/bucket";
 import { WebhookReceiver } from "../support/fakes/webhook-receiver";
-import { eventually } from "../support/harness/health";
+import { elementAt, eventually } from "../support/harness/health";
 import { previousRelease } from "../support/released/commits";
 import { readStatefulResources, unprotectNewStashes } from "../support/released/stateful";
 import { useCleanups } from "../support/runner/cleanup";
@@ -67,9 +67,24 @@ describe(`the stack that \`init\` of ${previousRelease} writes, for a team that 
     await run(`rm -rf node_modules/consul-alicloud package-lock.json && npm install '${folder}'/consul-alicloud-*.tgz`);
   }
 
+  /** Those of applications and add-ons, each with its owner's label. */
+  async function listAccessorIds(): Promise<string[]> {
+    const command = "CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token consul acl token list -format=json";
+    const tokens = JSON.parse(await elementAt(stacks.region.machines, 0).run(command)) as Record<
+      "AccessorID" | "Description",
+      string
+    >[];
+
+    return tokens
+      .filter(({ Description }) => Description.includes("[consul-alicloud:apps:"))
+      .map(({ AccessorID, Description }) => `${AccessorID} ${Description}`)
+      .sort();
+  }
+
   const inspect = async () => ({
     resources: await readStatefulResources((args) => stacks.pulumi(args), stack),
     pods: await waitUntilDiscovered(),
+    tokens: await listAccessorIds(),
   });
 
   async function expectSnapshotAndAlert(): Promise<void> {
@@ -92,6 +107,12 @@ describe(`the stack that \`init\` of ${previousRelease} writes, for a team that 
     await requireCluster(this);
     const source = checkOutOrSkip(this, previousRelease, directory);
     symlinkSync(join(programDir, "node_modules"), join(source, "node_modules"));
+    // That release was built with TypeScript 5.
+    const tsconfig = join(source, "tsconfig.json");
+    writeFileSync(
+      tsconfig,
+      readFileSync(tsconfig, "utf8").replace('"strict"', '"ignoreDeprecations": "6.0", "strict"'),
+    );
     await promisify(execFile)("npm", ["pack", "--silent", "--pack-destination", directory], { cwd: source });
 
     cluster = await startCluster();
@@ -136,8 +157,12 @@ describe(`the stack that \`init\` of ${previousRelease} writes, for a team that 
     await install(stacks.workDir);
     await stacks.up(stack);
 
-    ok(Object.keys(before.resources).length > 10);
+    ok(Object.keys(before.resources).length > 10 && before.tokens.length > 0);
     deepEqual(await inspect(), before);
+    doesNotMatch(
+      await cluster.kubectl.run(["get", "jobs,secrets", "-n", consulNamespace]),
+      /consul-access-(job|secrets)/,
+    );
     await stacks.pulumi(`preview -s ${stack} --refresh --expect-no-changes`);
   });
 
