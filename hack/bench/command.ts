@@ -13,6 +13,7 @@ import { formatCatalog, selectEntries } from "../catalog";
 import { ReportSection, writeReport } from "../html-report";
 import { plotLeaderFailure, plotServicePropagation } from "../pictures/plots";
 import { benchmarkCache } from "./cache";
+import { benchmarkKeyReads } from "./cache/key-reads";
 import { benchmarkCommands } from "./commands";
 import { benchmarkController } from "./controller";
 import { benchmarkFailover } from "./failover";
@@ -96,6 +97,10 @@ const benchmarks: Readonly<Record<string, Benchmark>> = {
   cache: {
     title: "the node-local cache and its agent under load, on a node with one core",
     run: withConsul(async (binary) => ({ text: await benchmarkCache(binary, progress) })),
+  },
+  "cache-keys": {
+    title: "reads of keys through the node-local cache, with and without quorum",
+    run: withConsul(async (binary, commit) => ({ text: await benchmarkKeyReads(binary, progress, commit) })),
   },
   rollout: {
     title: "draining 200 scripted pods on four agents",

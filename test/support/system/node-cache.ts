@@ -40,9 +40,13 @@ const containerScript = `
   exec chroot --userspec=${podLayout.user}:${podLayout.group} . "$@"`;
 
 /** Runs the command and the files of the cache's pod, as its user and on the host's network. */
-export async function startCache(hostIp: string, config: CacheConfig): Promise<RunningCache> {
+export async function startCache(
+  hostIp: string,
+  config: CacheConfig,
+  buildFiles = buildCacheFiles,
+): Promise<RunningCache> {
   const root = mkdtempSync(join(tmpdir(), "consul-cache-"));
-  writeFiles(join(root, podLayout.configDir), buildCacheFiles(config));
+  writeFiles(join(root, podLayout.configDir), buildFiles(config));
 
   const args = ["--mount", "sh", "-euc", containerScript, "sh", await getImageRootfs(), ...cacheCommand];
   const env = { ...process.env, PATH: "/usr/sbin:/usr/bin:/sbin:/bin", HOST_IP: hostIp };
