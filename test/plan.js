@@ -249,6 +249,7 @@ const table = {
   "engine/teams": { tier: "release", needs: ["kubernetes"] },
   "engine/failures": { tier: "release", needs: ["kubernetes"] },
   "engine/upgrade": { tier: "release" },
+  "engine/selective-updates": { tier: "release" },
   "engine/server-states": { tier: "release" },
   "engine/zone-outage": { tier: "release" },
   "engine/kubernetes-provider": { tier: "full", needs: ["kubernetes", "kubectl", "kubernetes-provider"] },

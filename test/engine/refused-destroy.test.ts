@@ -144,17 +144,9 @@ describe("a destroy of a protected cluster", function () {
     configure({ serversStack: "organization/consul/prod", ...agents, ...apps }, "agents");
     await project.expectSuccess(`${formatStackInit("agents")} && pulumi up --yes --skip-preview --non-interactive`);
     await expectNothingDeleted();
-  });
 
-  it("leaves a targeted update able to delete a removed rule", async () => {
-    await createProject();
-    configure({ servers: { ...ecsServers.servers, allowedCidrs: { nodes: ["10.16.0.0/16", "10.17.0.0/16"] } } });
-    await project.expectSuccess(project.up);
-
-    configure(ecsServers);
-    await project.expectSuccess(`${project.up} --target '**10.17.0.0*' --target '**::consul-deletion-protection'`);
-
-    doesNotMatch(JSON.stringify(readResources(project.regionFile)), /10\.17\.0\.0/);
+    const refusal = /consul-tokens-to-revoke-first" cannot be deleted/;
+    match(await project.expectFailure("pulumi destroy --yes --non-interactive"), refusal);
   });
 
   it("deletes nothing of server pods", async () => {
