@@ -20,10 +20,18 @@ wait {
 template {
   destination = "/run/orders/environment"
   perms       = "0600"
-  # config/orders/db-host becomes DB_HOST. Values are shell-quoted, so they can contain any character.
+  # config/orders/db-host becomes DB_HOST, and log.level LOG_LEVEL. Values are shell-quoted.
+  # No key may keep the application from starting: Linux rejects a variable of 128 KiB or with a NUL byte, and
+  # without `command`, the shell exits if it rejects a name.
   contents = <<-EOT
   {{- range ls "config/orders" }}
-  export {{ .Key | replaceAll "-" "_" | toUpper }}='{{ .Value | replaceAll "'" "'\\''" }}'
+  {{- $name := .Key | regexReplaceAll "[^A-Za-z0-9]" "_" | toUpper }}
+  {{- $isReserved := $name | regexMatch "^(PATH|LD_.*|NODE_OPTIONS)$" }}
+  {{- if or $isReserved (.Value | regexMatch "\\x00") (gt (len (print $name .Value)) 131000) }}
+  echo 'ignored the key for {{ $name }}: it is reserved, binary or too large' >&2
+  {{- else }}
+  command export {{ $name }}='{{ .Value | replaceAll "'" "'\\''" }}'
+  {{- end }}
   {{- end }}
   EOT
 }

@@ -32,15 +32,22 @@ data:
     }
 
   nginx.conf.ctmpl: |
-    {{- /* Accept only IP addresses. Otherwise, anyone who registers an instance could inject configuration. */ -}}
-    {{- define "orders" }}
-      {{- range service "orders" }}
-        {{- if .Address | regexMatch "^[0-9.]+$" }}
-        server {{ .Address }}:{{ .Port }} max_fails=1 fail_timeout=5s;
-        {{- end }}
+    {{- /* Validate whatever comes from Consul. One value that nginx rejects would block every later change. */ -}}
+    {{- $byte := "(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])" }}
+    {{- $ipv4 := printf `^(%s\.){3}%s$` $byte $byte }}
+    {{- $orders := "" }}
+    {{- range service "orders" }}
+      {{- if and (.Address | regexMatch $ipv4) (ne .Address "0.0.0.0") (ge .Port 1) (le .Port 65535) }}
+        {{- $orders = printf "%s\n    server %s:%d max_fails=1 fail_timeout=5s;" $orders .Address .Port }}
+      {{- else }}
+    # ignored: instance {{ printf "%.80q" .ID }}, which lacks an IPv4 address or a valid port
       {{- end }}
     {{- end }}
-    {{- $orders := executeTemplate "orders" -}}
+    {{- $timeout := keyOrDefault "config/edge/timeout" "30s" | trimSpace }}
+    {{- if not ($timeout | regexMatch "^[1-9][0-9]{0,5}(ms|s|m|h)?$") }}
+      {{- $timeout = "30s" }}
+    # ignored: config/edge/timeout, which is not a duration such as 90s
+    {{- end }}
     pid /run/edge/nginx.pid;
     error_log stderr warn;
     worker_processes 2;
@@ -60,12 +67,12 @@ data:
       proxy_set_header Host $host;
       proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for;
       proxy_connect_timeout 2s;
-      proxy_read_timeout {{ keyOrDefault "config/edge/timeout" "30s" }};
+      proxy_read_timeout {{ $timeout }};
 
       {{- if $orders }}
       # Omitted if there are no instances, because nginx rejects an upstream with no servers.
       upstream orders {
-        zone orders 64k;
+        zone orders 4m;
         {{- $orders }}
         keepalive 16;
       }
@@ -91,8 +98,9 @@ data:
   reload.sh: |
     # Never replace the current configuration with an invalid one, because nginx could not restart with it.
     cd /run/edge || exit
+    grep '^# ignored' candidate.conf >&2
     if ! nginx -t -q -e stderr -c "$PWD/candidate.conf"; then
-      echo "edge: nginx refuses what was rendered, and goes on with the rendering before" >&2
+      echo "edge: nginx rejects the rendered configuration, and keeps the previous one" >&2
       exit 0
     fi
     cp candidate.conf next.conf && mv next.conf nginx.conf || exit

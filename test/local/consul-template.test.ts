@@ -1,6 +1,7 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
+import { spawnSync } from "child_process";
 import { once } from "events";
-import { chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "fs";
+import { appendFileSync, chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "fs";
 import { createServer, Server } from "http";
 import { delimiter, join } from "path";
 import { setTimeout as sleep } from "timers/promises";
@@ -138,12 +139,12 @@ describe("examples/consul-template", function () {
     });
   }
 
-  const register = (name: string, at = addressOf(name)) =>
+  const register = (name: string, at = addressOf(name), port = 9000) =>
     registry().put("agent/service/register", {
       Name: "orders",
       ID: `orders-${name}`,
       Address: at,
-      Port: 9000,
+      Port: port,
       Check: { TTL: "600s", Status: "passing" },
     });
   const deregister = (name: string) => registry().put(`agent/service/deregister/orders-${name}`);
@@ -275,11 +276,10 @@ describe("examples/consul-template", function () {
   });
 
   it("keeps the last valid config if nginx rejects a new one, even across an nginx restart", async () => {
-    await putConfig("edge/timeout", "banana");
-    await eventually("no error is logged", () => {
-      match(template.logs, /edge: nginx refuses/);
-    });
-    match(template.logs, /"proxy_read_timeout" directive invalid value/);
+    appendFileSync(join(run, "candidate.conf"), "banana;\n");
+    const { stderr } = spawnSync("sh", [join(etc, "reload.sh")], { env: { PATH }, encoding: "utf8" });
+    match(stderr, /unknown directive "banana"[^]*edge: nginx rejects/);
+    ok(!readRendered().includes("banana"));
     match(readRendered(), /proxy_read_timeout 7s;/);
     deepEqual(await collectResponses(20), ["a", "c"]);
 
@@ -308,6 +308,43 @@ describe("examples/consul-template", function () {
     for (const name of ["e", "f"]) await deregister(name);
     await crashInstance("f");
     await waitForUpstream("a", "c");
+  });
+
+  it("follows later changes after registrations that nginx would reject", async () => {
+    const addresses = [
+      "10.0.0.256",
+      "10.0.0",
+      "1.2.3.4.5",
+      ".",
+      "0.0.0.0",
+      "10.0.0.1\n",
+      "db.invalid",
+      "x".repeat(5000),
+    ];
+    const unusable = [
+      ...[0, -1, 65_536].map((port) => ({ at: addressOf("e"), port })),
+      ...addresses.map((at) => ({ at, port: 9000 })),
+    ];
+    for (const [i, { at, port }] of unusable.entries()) await register(`bad${i}`, at, port);
+
+    await setCheck("a", "fail");
+    await waitForUpstream("c");
+    await setCheck("a", "pass");
+    await waitForUpstream("a", "c");
+
+    match(template.logs, /# ignored: instance "orders-bad0"/);
+    for (const i of unusable.keys()) await deregister(`bad${i}`);
+  });
+
+  it("uses the default timeout if the key is not a duration", async () => {
+    for (const value of ["banana", "5s; banana", "9".repeat(30)]) {
+      await putConfig("edge/timeout", "8s\n");
+      await eventually("the key has no effect", () => match(readRendered(), /proxy_read_timeout 8s\s*;/));
+
+      await putConfig("edge/timeout", value);
+      await eventually(`${value} stops the updates`, () => match(readRendered(), /proxy_read_timeout 30s;/));
+    }
+    await eventually("nothing is logged", () => match(template.logs, /# ignored: config\/edge\/timeout/));
   });
 
   it("returns 503 without healthy instances, and recovers as soon as one is back", async () => {
@@ -427,6 +464,37 @@ describe("examples/consul-template", function () {
     deepEqual(lines(), [...all, "exited"]);
     equal(started.starts, 1);
   });
+
+  for (const shell of ["sh", "bash --posix"]) {
+    it(`starts the application whatever a key's name and value, in ${shell}`, async () => {
+      const printed = join(dir, `printed-by-${shell.slice(0, 2)}.json`);
+      const [script, file] = [join(dir, "print.js"), join(dir, "any-key.hcl")];
+      writeFileSync(script, `require("fs").writeFileSync(${JSON.stringify(printed)}, JSON.stringify(process.env));`);
+      const config = readFileSync(join(folder, "environment.hcl"), "utf8")
+        .replaceAll("/run/orders", dir)
+        .replace('"sh"', JSON.stringify(shell.split(" ")).slice(1, -1))
+        .replace("node server.js", `node ${script}`);
+      writeFileSync(file, config);
+
+      const harmful = ["2fa", "a b", "a;exit", "it's", "配置", "path", "uid", "optind", "ld-preload", "node-options"];
+      const keys = {
+        ...Object.fromEntries(harmful.map((name) => [name, "--banana"])),
+        binary: "a\0b",
+        large: "x".repeat(200_000),
+        "log.level": "debug\n'",
+      };
+      for (const [name, value] of Object.entries(keys)) await putConfig(`orders/${encodeURIComponent(name)}`, value);
+
+      const placement = { node: cluster.node("agent-1").address, pod: address, token: cluster.managementToken };
+      const started = new Pod([program, `-config=${file}`], resolvePodEnv(placement));
+      processes.push(started);
+
+      const readEnvironment = () => JSON.parse(readFileSync(printed, "utf8")) as Record<string, string>;
+      await eventually("the application has not started", () => equal(readEnvironment().LOG_LEVEL, "debug\n'"));
+      match(started.logs, /ignored the key for LARGE/);
+      await started.stop("SIGTERM");
+    });
+  }
 
   it("never logs its token", () => {
     const logs = processes.map((each) => each.logs).join("\n");
