@@ -32,6 +32,9 @@ const groups: Readonly<Record<string, readonly string[]>> = {
     "The controller is killed while a hung, then a crashed instance is hidden",
     "The API server is down for 60 s",
     "A container crashes while the API server is down",
+    "A container crashes just as the API server goes down",
+    "A container crashes, with neither the controller nor the hooks",
+    "The API server is down, every agent restarts, and a rollout follows",
   ],
   "A rollout fails": [
     "Agent rollout of a bad image, then a rollback",

@@ -4,9 +4,20 @@ import { tokenVariables } from "../../../../components/kubernetes/apps/app-acces
 import { controllerName } from "../../../../lib/controller/files";
 import { waitForNode } from "../../e2e/cluster";
 import { isPodReady } from "../../e2e/kubectl";
+import { KubeNode } from "../../e2e/node";
 import { consulNamespace, Testbed } from "../../e2e/testbed";
 import { appNamespace, buildStock, deployStock } from "../../e2e/workload";
-import { ClusterEvent, expectDiscoverable, expectNoImpact, removalNote, timeUntil } from "./scenario";
+import { agentRollout } from "./agents";
+import { findAgentPid } from "./faults";
+import {
+  ClusterEvent,
+  expectDiscoverable,
+  expectNoImpact,
+  Observation,
+  removalNote,
+  timeUntil,
+  waitForAgents,
+} from "./scenario";
 import {
   delayRestarts,
   findStockPod,
@@ -24,8 +35,10 @@ const comparison = {
   appliesTo: ({ deployment }) => deployment.setControllerEnabled !== undefined,
 } satisfies Partial<ClusterEvent>;
 
+const controllerSelector = "app.kubernetes.io/component=controller";
+
 export function listControllerPods(testbed: Testbed): Promise<RunningPod[]> {
-  return listRunningPods(testbed, consulNamespace, "app.kubernetes.io/component=controller");
+  return listRunningPods(testbed, consulNamespace, controllerSelector);
 }
 
 export const overload: ClusterEvent = {
@@ -141,6 +154,8 @@ async function whileControllerIsDown<T>(testbed: Testbed, work: () => Promise<T>
 
   await Promise.all((await listControllerPods(testbed)).map((pod) => signalPod(pod, "crash")));
   await scale(0);
+  // The kubelet may have restarted a replica in between.
+  await kubectl.run(["delete", "pods", "-n", consulNamespace, "--selector", controllerSelector]);
   try {
     return await work();
   } finally {
@@ -193,24 +208,87 @@ export const apiServerOutage: ClusterEvent = {
   targets: expectNoImpact,
 };
 
-/** Nothing tells the controller, so the instance leaves only when its heartbeat expires. */
+/** Longer than the controller waits before it adds its fallback checks. */
+const fallbackMs = 6000;
+
+/** Crashes a container, and waits until its instance has left and returned. */
+async function observeCrash(testbed: Testbed, pod: RunningPod): Promise<Observation & { seconds: number }> {
+  const seconds = await timeUntilGone(testbed, pod, await signalPod(pod, "crash"));
+  return {
+    seconds,
+    note: `${removalNote}${seconds.toFixed(1)} s after the crash`,
+    targets: { "it leaves discovery": seconds < Infinity, "it returns": await waitUntilListed(testbed, pod) },
+  };
+}
+
+async function crashDuringOutage(testbed: Testbed, delayMs: number, maxSeconds: number): Promise<Observation> {
+  const pod = await findStockPod(testbed);
+
+  const restart = await testbed.killApiServer();
+  await sleep(delayMs);
+  const { seconds, ...observation } = await observeCrash(testbed, pod);
+  await restart();
+
+  return { ...observation, limits: [["seconds in HTTP lookups after the crash", seconds, maxSeconds]] };
+}
+
 export const crashWithoutApiServer: ClusterEvent = {
-  ...comparison,
   name: "A container crashes while the API server is down",
+  appliesTo: hasController,
   prepare: (testbed) => delayRestarts(testbed, 25),
   cleanUp: recreateStock,
-  async inject(testbed) {
-    const pod = await findStockPod(testbed);
-
-    const restart = await testbed.killApiServer();
-    const seconds = await timeUntilGone(testbed, pod, await signalPod(pod, "crash"));
-    const hasReturned = await waitUntilListed(testbed, pod);
-    await restart();
-
-    return {
-      note: `${removalNote}${seconds.toFixed(1)} s after the crash`,
-      targets: { "it leaves discovery": seconds < Infinity, "it returns": hasReturned },
-    };
-  },
+  inject: (testbed) => crashDuringOutage(testbed, fallbackMs, 2),
   targets: expectDiscoverable,
 };
+
+/** The controller has yet to add its fallback checks. */
+export const crashAsApiServerStops: ClusterEvent = {
+  ...crashWithoutApiServer,
+  ...comparison,
+  name: "A container crashes just as the API server goes down",
+  inject: (testbed) => crashDuringOutage(testbed, 0, 6),
+};
+
+/** The instance leaves only when its heartbeat expires. */
+export const crashWithoutController: ClusterEvent = {
+  ...crashWithoutApiServer,
+  name: "A container crashes, with neither the controller nor the hooks",
+  async inject(testbed) {
+    const pod = await findStockPod(testbed);
+    return whileControllerIsDown(testbed, () => observeCrash(testbed, pod));
+  },
+};
+
+/**
+ * A fallback check fails for a moment when its agent restarts. Kubernetes replaces no pod during the outage, so the kubelets
+ * restart the agents then, and the rollout follows before the controller has removed its checks.
+ */
+export const agentRolloutWithoutApiServer: ClusterEvent = {
+  name: "The API server is down, every agent restarts, and a rollout follows",
+  appliesTo: hasController,
+  async inject(testbed) {
+    const { deployment, kubectl, nodes } = testbed;
+
+    const restart = await testbed.killApiServer();
+    await sleep(fallbackMs);
+    const hasRestarted: boolean[] = [];
+    for (const node of nodes) hasRestarted.push(await restartAgent(testbed, node));
+    await restart();
+    await kubectl.restart(consulNamespace, deployment.agentDaemonSet);
+
+    return { targets: { "every agent restarts": hasRestarted.every(Boolean) } };
+  },
+  targets: (...args) => agentRollout.targets(...args),
+};
+
+/** Stops the agent's process. @returns whether the kubelet has started another */
+async function restartAgent(testbed: Testbed, node: KubeNode): Promise<boolean> {
+  const pid = await findAgentPid(node);
+  await node.run(`kill ${pid}`);
+
+  const seconds = await timeUntil(async () => ![pid, undefined].includes(await findAgentPid(node)), 120);
+  await waitForAgents(testbed);
+  // A rollout pauses between nodes too.
+  await sleep(5000);
+  return seconds !== undefined;
+}

@@ -1,8 +1,11 @@
 import { agentRollout, badImage, hungAgent, isolatedAgent, rolloutWithNotReadyNode, unknownNames } from "./agents";
 import { busyNode, cacheCost, cacheCrash, cacheUpdate, hungCache } from "./cache";
 import {
+  agentRolloutWithoutApiServer,
   apiServerOutage,
+  crashAsApiServerStops,
   crashWithoutApiServer,
+  crashWithoutController,
   killedController,
   onlyPodDeletion,
   overload,
@@ -72,6 +75,9 @@ export const scenarios: readonly PodScenario[] = [
   killedController,
   apiServerOutage,
   crashWithoutApiServer,
+  crashAsApiServerStops,
+  crashWithoutController,
+  agentRolloutWithoutApiServer,
   snapshotRestore,
   busyNode,
   cacheUpdate,

@@ -148,7 +148,7 @@ async function waitForRecovery(testbed: Testbed, mayNeedRepair: boolean): Promis
 }
 
 /** Correct lookups do not show that the agents are back, because the cache hides their absence. */
-async function waitForAgents({ nodes, servers: [server] }: Testbed): Promise<void> {
+export async function waitForAgents({ nodes, servers: [server] }: Testbed): Promise<void> {
   for (const { address } of nodes) {
     await server?.waitUntil(`curl -sf --max-time 5 http://${address}:8500/v1/status/leader | grep -q :`, 300);
   }
