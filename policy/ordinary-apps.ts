@@ -2,7 +2,6 @@
 
 import { listAppServices } from "../lib/consul/acl/applications";
 import { getSpringPermissions } from "../lib/consul/acl/presets";
-import { groupBy } from "../lib/util/collections";
 import type { PlainSettings } from "../settings";
 import { findOverlaps, listEntries } from "../settings/name-overlaps";
 
@@ -69,7 +68,7 @@ function listSharingEntries(settings: Pick<PlainSettings, "apps" | "logins">): s
     const names = [...registered, ...folders.flatMap((prefix) => /^[^/]+\/([^/,]+)/.exec(prefix)?.[1] ?? [])];
     return [...new Set(names)].map((name) => ({ key, name }));
   });
-  const byName = [...groupBy(uses, ({ name }) => name).values()].filter(({ length }) => length > 1);
+  const byName = [...Map.groupBy(uses, ({ name }) => name).values()].filter(({ length }) => length > 1);
 
   return [...byPrefix, ...byName.flat().map(({ key }) => key)];
 }

@@ -1,6 +1,5 @@
 // The comment on a pull request, in Markdown. What a reviewer must not miss comes first, and so survives truncation.
 
-import { groupBy } from "../lib/util/collections";
 import type { Approval } from "./approval";
 import { Change, isTokenRemoval } from "./change";
 import type { Commit, MissingCommit } from "./commit";
@@ -258,7 +257,7 @@ function foldChanges(changes: readonly Change[]): Record<"shown" | "folded", rea
 function formatFoldedTable(changes: readonly Change[]): string[] {
   if (changes.length === 0) return [];
 
-  const counts = [...groupBy(changes, ({ op }) => op)].map(([op, { length }]) => `${length} to ${op}`).sort();
+  const counts = [...Map.groupBy(changes, ({ op }) => op)].map(([op, { length }]) => `${length} to ${op}`).sort();
   return [`<details><summary>Resources: ${counts.join(", ")}</summary>`, ...formatTable(changes), "</details>"];
 }
 

@@ -1,7 +1,6 @@
 // Compares the settings of a branch with the deployed ones. Many a change that matters is, for Pulumi, an ordinary update.
 
 import type { PlainSettings } from "../settings";
-import { groupBy } from "../lib/util/collections";
 import { listOrdinaryApps } from "./ordinary-apps";
 import { asRecords, asString, getPath } from "./resources";
 import { accessRules, dataRules, RiskRule, securityRules } from "./setting-risks";
@@ -55,7 +54,7 @@ export function listRisks(
 
 /** A line for each namespace, so that these do not bury a grant that needs attention. */
 function summarizeApps(apps: NonNullable<PlainSettings["apps"]>): Risk[] {
-  return [...groupBy(apps, ({ namespace }) => namespace)].map(([namespace, entries]) => ({
+  return [...Map.groupBy(apps, ({ namespace }) => namespace)].map(([namespace, entries]) => ({
     kind: "security",
     setting: "consul:apps",
     change: `adds, ${namespace === undefined ? "outside Kubernetes" : `in the namespace ${namespace}`}: ${entries.map(({ name }) => name).join(", ")}`,

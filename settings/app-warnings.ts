@@ -4,11 +4,13 @@ import { findOverlaps, listEntries, Overlap } from "./name-overlaps";
 import type { Settings } from "./schema";
 import { listPolicyWarnings } from "../lib/consul/acl/rules";
 import { formatNames } from "../lib/util/names";
-import { groupBy } from "../lib/util/collections";
 
 /** Entries of `apps` and `logins` that grant more, or do less, than they seem to. */
 export function collectAppWarnings(settings: Settings): string[] {
-  const overlapsByPrefix = groupBy(findOverlaps(settings), ({ entry, field, prefix }) => `${entry}.${field} ${prefix}`);
+  const overlapsByPrefix = Map.groupBy(
+    findOverlaps(settings),
+    ({ entry, field, prefix }) => `${entry}.${field} ${prefix}`,
+  );
   const undrained = (settings.apps ?? []).filter(
     (app) => app.drainSeconds !== defaultDrainSeconds && !isFollowed(settings, app),
   );

@@ -3,7 +3,6 @@
 import { listAppServices, listWritableServices } from "../lib/consul/acl/applications";
 import { normalizeSpringServiceName } from "../lib/consul/acl/presets";
 import { matchesService } from "../lib/consul/service-patterns";
-import { groupBy } from "../lib/util/collections";
 import type { Settings } from "./schema";
 
 export interface Overlap {
@@ -45,8 +44,8 @@ const separator = /[/,.]/;
 export function findOverlaps(settings: Pick<Settings, "apps" | "logins">): Overlap[] {
   const entries = listEntries(settings);
   // Consul's catalog ignores case, so an instance of Pay-ledger gets the calls for pay-ledger. KV does not.
-  const services = groupBy(entries.flatMap(listServicePrefixes), ({ prefix }) => prefix.slice(0, -1).toLowerCase());
-  const keys = groupBy(entries.flatMap(listKeyPrefixes), ({ prefix }) => prefix);
+  const services = Map.groupBy(entries.flatMap(listServicePrefixes), ({ prefix }) => prefix.slice(0, -1).toLowerCase());
+  const keys = Map.groupBy(entries.flatMap(listKeyPrefixes), ({ prefix }) => prefix);
 
   return entries.flatMap((owner) =>
     [...findOverServices(owner, services), ...findOverConfiguration(owner, keys), ...findOverKeys(owner, keys)]

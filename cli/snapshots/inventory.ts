@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, statSync } from "fs";
 import { copyFile } from "fs/promises";
 import { basename, join } from "path";
-import { groupBy, mapConcurrently } from "../../lib/util/collections";
+import { mapConcurrently } from "../../lib/util/collections";
 import { parseSnapshotFiles, parseSnapshotTime } from "../../lib/snapshots/files";
 import { snapshotCronJob } from "../../lib/snapshots/snapshots";
 import { summarizeSnapshot } from "../../lib/snapshots/summary";
@@ -83,7 +83,7 @@ export async function listBucketSnapshots(bucket: Bucket): Promise<Inventory> {
 }
 
 function groupCopies(allCopies: readonly Copy[]): StoredSnapshot[] {
-  return [...groupBy(allCopies, ({ id }) => id)]
+  return [...Map.groupBy(allCopies, ({ id }) => id)]
     .map(([id, copies]) => ({ id, taken: parseSnapshotTime(id), copies }))
     .sort((a, b) => Number(b.taken ?? 0) - Number(a.taken ?? 0) || b.id.localeCompare(a.id));
 }

@@ -5,7 +5,6 @@ import { isDeepStrictEqual } from "util";
 import { ClusterFingerprint } from "../../lib/kubernetes/cluster-identity";
 import { readDeployedTokens } from "../../lib/update/guards/app-tokens";
 import { ClusterState, getName, readNamespace } from "../../lib/update/cluster-state";
-import { groupBy } from "../../lib/util/collections";
 import { readFlag } from "../pulumi/operation";
 import { refreshesFirst } from "../pulumi/refresh";
 import { getRun } from "../pulumi/run";
@@ -22,13 +21,13 @@ export function listWrittenNamespaces(
   fingerprint: ClusterFingerprint | undefined,
 ): string[] {
   const ownResources = getRun().resources.filter(({ cluster }) => cluster === scope.name);
-  const objects = groupBy(
+  const objects = Map.groupBy(
     ownResources,
     ({ props }) => (props.metadata as { namespace?: unknown } | undefined)?.namespace,
   );
-  const storedObjects = groupBy(state.resources, readNamespace);
-  const apps = groupBy(settings.apps ?? [], ({ namespace }) => namespace);
-  const configMaps = groupBy(listAccessConfigMaps(settings, scope), ({ namespace }) => namespace);
+  const storedObjects = Map.groupBy(state.resources, readNamespace);
+  const apps = Map.groupBy(settings.apps ?? [], ({ namespace }) => namespace);
+  const configMaps = Map.groupBy(listAccessConfigMaps(settings, scope), ({ namespace }) => namespace);
 
   return names.filter((namespace) => {
     const stored = storedObjects.get(namespace) ?? [];

@@ -3,7 +3,6 @@
 import { ClusterState } from "../../lib/update/cluster-state";
 import { formatBlockingWarning, formatNamespaceProblem } from "../../lib/update/guards/missing-namespace";
 import { storedOutputsName } from "../../lib/update/resource-names";
-import { groupBy } from "../../lib/util/collections";
 import { shellQuote } from "../../lib/util/escape";
 import { Settings } from "../../settings";
 import { createLog, isUpdating } from "../lifecycle";
@@ -39,7 +38,7 @@ export function createNamespacePreflight(cluster: ClusterAccess): Preflight | un
   const uses = listNamespaceUses(settings);
   if (uses.length === 0) return undefined;
 
-  const triggers = Object.fromEntries(groupBy(uses, ({ namespace }) => `namespace ${namespace}`));
+  const triggers = Object.fromEntries(Map.groupBy(uses, ({ namespace }) => `namespace ${namespace}`));
   // A move changes no trigger. The cluster cannot be one, because another way to reach it would count as a change.
   return { triggers, check: (state, changed) => checkNamespaces(cluster, state, changed), runsInPreview: "always" };
 }

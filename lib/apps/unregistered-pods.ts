@@ -10,7 +10,7 @@ import { buildLabels } from "../kubernetes/labels";
 import { isPodReady, Pod } from "../kubernetes/pod";
 import { listPods, queryAgentPod } from "../kubernetes/pod-api";
 import { getWorkloadKey } from "../kubernetes/workload";
-import { groupBy, mapConcurrently } from "../util/collections";
+import { mapConcurrently } from "../util/collections";
 import { createStickyFailover, selectLastError, toError } from "../util/failover";
 
 /** The response of `/v1/catalog/node-services`. */
@@ -46,7 +46,7 @@ export async function listUnregisteredPods(
     return own.length > 0 && tokens.every((patterns) => own.some(({ service }) => matchesService(patterns, service)));
   }
 
-  return [...groupBy(pods, getWorkloadKey).values()].flatMap((replicas) => {
+  return [...Map.groupBy(pods, getWorkloadKey).values()].flatMap((replicas) => {
     const unregistered = replicas.filter((pod) => !isRegistered(pod));
     if (unregistered.length === replicas.length) return unregistered;
 

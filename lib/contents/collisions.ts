@@ -2,7 +2,6 @@
 // the same ID. Data is managed if the stack has a record of it in the ledger.
 
 import { isDeepStrictEqual } from "util";
-import { groupBy } from "../util/collections";
 import { changedNodeFields } from "./compare";
 import type { LedgerRecord } from "./ledger";
 import { DeclaredItem, idOf, ItemRef, Json, LiveItem } from "../consul/kinds/model";
@@ -33,8 +32,8 @@ export function findCollisions(
   const services = declared.filter(isService);
   const ownIds = new Set([...services, ...records].map(idOf));
   const skipsNodeUpdate = new Set(services.filter(({ value }) => (value as Json).SkipNodeUpdate).map(idOf));
-  const liveByNode = groupBy(live.filter(isService), nodeOf);
-  const recordsByNode = groupBy(records.filter(isService), nodeOf);
+  const liveByNode = Map.groupBy(live.filter(isService), nodeOf);
+  const recordsByNode = Map.groupBy(records.filter(isService), nodeOf);
 
   const collisions = new Map<string, Collision>();
   for (const service of services) {

@@ -1,7 +1,6 @@
 // Rejects a sync plan before it writes anything if it creates keys with invalid names, writes items that would not work,
 // or deletes too many of the items that the stack manages.
 
-import { groupBy } from "../util/collections";
 import type { DesiredState } from "./desired";
 import { invalidKeyReason } from "./folder/lint";
 import { formatList } from "./format";
@@ -22,13 +21,13 @@ export function checkDeletions(
   if (deleted.length <= desired.allowedDeletions) return;
 
   const groupOf = ({ kind, folder }: FolderItem): string => `${kind} of ${folder}`;
-  const managedGroups = groupBy(managed, groupOf);
-  const declaredGroups = groupBy(
+  const managedGroups = Map.groupBy(managed, groupOf);
+  const declaredGroups = Map.groupBy(
     desired.items.filter(({ file }) => file !== undefined),
     groupOf,
   );
 
-  for (const [group, items] of groupBy(deleted, groupOf)) {
+  for (const [group, items] of Map.groupBy(deleted, groupOf)) {
     const total = managedGroups.get(group)?.length ?? 0;
     const remaining = declaredGroups.get(group)?.length ?? 0;
     // Replacing objects, such as services whose IDs change, is routine. Applications read keys by name.

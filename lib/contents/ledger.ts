@@ -2,7 +2,7 @@
 // has digests of what that stack last wrote.
 
 import { hash } from "crypto";
-import { chunk, groupBy } from "../util/collections";
+import { chunk } from "../util/collections";
 import { ConsulClient, ConsulError, Send } from "../consul/api/client";
 import { bytesOf, compareItems, digestOf, idOf, ItemRef } from "../consul/kinds/model";
 import {
@@ -90,7 +90,7 @@ export function summarize(records: readonly LedgerRecord[]): string {
 }
 
 export function encodeShard(records: readonly LedgerRecord[]): string {
-  const lines = [...groupBy(records, ({ owner }) => owner)].flatMap(([owner, owned]) => [
+  const lines = [...Map.groupBy(records, ({ owner }) => owner)].flatMap(([owner, owned]) => [
     `${owner}\tsummary\t${summarize(owned)}\n`,
     ...owned.toSorted(compareItems).map(encodeRecord),
   ]);
@@ -134,8 +134,8 @@ export async function loadLedger(send: Send, shards: readonly number[]): Promise
  * @throws a transient error if another run was first
  */
 export async function saveLedger(send: Send, ledger: Ledger, records: readonly LedgerRecord[]): Promise<Ledger> {
-  const before = groupBy(ledger.records, shardOf);
-  const after = groupBy(records, shardOf);
+  const before = Map.groupBy(ledger.records, shardOf);
+  const after = Map.groupBy(records, shardOf);
 
   const operations = allShards.flatMap((shard): Operation[] => {
     const text = encodeShard(after.get(shard) ?? []);

@@ -1,7 +1,6 @@
 // Reads what a sync plan needs: the live state of items and their records in the ledger. The ledger is split into
 // shards, one KV key each, and only those that may need work are loaded.
 
-import { groupBy } from "../util/collections";
 import type { ConsulClient, Send } from "../consul/api/client";
 import { findCollisions } from "./collisions";
 import { DesiredState, folderFor, reasonToRelease } from "./desired";
@@ -39,7 +38,7 @@ export async function observe(
   const { isSelected = () => true, named = [] } = options;
   const scan = await scanLedger(client, owner);
 
-  const declaredByShard = groupBy(desired.items, shardOf);
+  const declaredByShard = Map.groupBy(desired.items, shardOf);
   const namedShards = new Set(named.map(shardOf));
   const needsLoading = (shard: number): boolean => {
     if (namedShards.has(shard) || scan.modified.has(shard)) return true;

@@ -2,7 +2,6 @@
 // Consul has (`live`) and the item's records in the ledger. It does no I/O.
 
 import { isDeepStrictEqual } from "util";
-import { groupBy } from "../util/collections";
 import { fingerprint, isEquivalent, liveDigest, valueDigest } from "./compare";
 import { DesiredState, reasonToRelease } from "./desired";
 import type { LedgerRecord } from "./ledger";
@@ -39,7 +38,7 @@ export function planSteps(
   records: readonly LedgerRecord[],
   options: PlanOptions,
 ): Step[] {
-  const otherStackRecordsById = groupBy(
+  const otherStackRecordsById = Map.groupBy(
     records.filter(({ owner }) => owner !== desired.owner),
     idOf,
   );

@@ -1,7 +1,6 @@
 // Decides which ACL objects a cluster has after a restore. It keeps its own, except for those that the restore which is
 // being undone had added.
 
-import { groupBy } from "../util/collections";
 import { Json } from "../consul/kinds/model";
 import { SnapshotSummary } from "../snapshots/summary";
 import { compareLinks, createFinder, formatLink, getLinkId, Link, listAllLinks } from "./acl-links";
@@ -71,7 +70,7 @@ export function selectAclObjects(
   );
 
   // The snapshot's links, with the names that their targets have now.
-  const linksByHolder = groupBy(links, ({ holder }) => holder);
+  const linksByHolder = Map.groupBy(links, ({ holder }) => holder);
   const getTargets = (holder: AclObject) => (linksByHolder.get(holder) ?? []).map(({ target }) => target);
 
   // This program may have taken an object over since, and then relies on it.
@@ -122,7 +121,7 @@ export function listUndone({ undone, undoneLinks }: AclSelection): string[] {
 /** Returns the objects that a cluster has once the selection is applied. */
 export function applySelection(live: readonly AclObject[], selection: AclSelection): AclObject[] {
   const removed = new Set(listUndone(selection));
-  const addedLinks = groupBy(selection.restoredLinks, ({ holder }) => aclId(holder));
+  const addedLinks = Map.groupBy(selection.restoredLinks, ({ holder }) => aclId(holder));
 
   const relink = (holder: AclObject): AclObject => {
     const kept = listLinks(holder).filter((target) => !removed.has(getLinkId({ holder, target })));

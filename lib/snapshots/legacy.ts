@@ -1,6 +1,5 @@
 // Reads the records of old Consul versions that a throwaway Consul does not return.
 
-import { groupBy } from "../util/collections";
 import { digestOf, Json } from "../consul/kinds/model";
 import { toList, toMap, toText, Value, ValueMap } from "./msgpack";
 
@@ -22,11 +21,11 @@ export function toLegacyToken(record: ValueMap): LegacyToken | undefined {
 /** Converts the intentions of Consul 1.8 or older to config entries, as an upgrade does. */
 export function toIntentionEntries(records: readonly ValueMap[]): Json[] {
   const sorted = records.filter(canMatch).sort((a, b) => Number(b.Precedence) - Number(a.Precedence));
-  const destinations = groupBy(sorted, ({ DestinationName }) => toText(DestinationName).toLowerCase());
+  const destinations = Map.groupBy(sorted, ({ DestinationName }) => toText(DestinationName).toLowerCase());
 
   return [...destinations.values()].map((intentions) => {
     // Of two that differ only in a wildcard namespace, the one with the higher precedence decides.
-    const sources = groupBy(intentions, ({ SourceName }) => toText(SourceName));
+    const sources = Map.groupBy(intentions, ({ SourceName }) => toText(SourceName));
     const Sources = [...sources.values()].map(([first = {}]) => toSource(first));
     return { Kind: "service-intentions", Name: toText(intentions[0]?.DestinationName), Sources };
   });

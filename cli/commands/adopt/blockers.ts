@@ -1,5 +1,4 @@
 import { isIPv4 } from "net";
-import { groupBy } from "../../../lib/util/collections";
 import { ports } from "../../../lib/consul/config/node-config";
 import { schema } from "../../../settings";
 import { dnsName } from "../../../settings/existing-servers";
@@ -172,7 +171,7 @@ function findConfigDifferences(cluster: Cluster): string[] {
   const configs = listServerConfigs(cluster);
 
   return Object.entries(sharedSettings).flatMap(([setting, getValue]) => {
-    const groups = [...groupBy(configs, getValue)];
+    const groups = [...Map.groupBy(configs, getValue)];
     if (groups.length < 2) return [];
 
     const values = groups.map(

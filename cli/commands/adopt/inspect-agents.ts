@@ -1,7 +1,6 @@
 import { isIPv6 } from "net";
 import { z } from "zod";
 import { mapConcurrently } from "../../../lib/util/collections";
-import { groupBy } from "../../../lib/util/collections";
 import { getSeriesIndex, isNewer } from "../../../lib/consul/versions/releases";
 import { Progress, ProgressCounter } from "../../tools/progress";
 import { ApiReader, fetchJson, nullableList, tryParseJson } from "./api-reader";
@@ -59,7 +58,7 @@ export async function inspectAgents(api: ApiReader, scan: Scan, progress: Progre
   });
 
   const route = agentApi === "none" ? "none" : `${agentApi.scheme}:${agentApi.port}`;
-  for (const [why, group] of groupBy(failures, (failure) => failure.why)) {
+  for (const [why, group] of Map.groupBy(failures, (failure) => failure.why)) {
     const names = summarizeNames(group.map(({ name }) => name).sort());
     api.addGap(topics.agents, `${names}: ${why} (--agent-api is ${route})`);
   }

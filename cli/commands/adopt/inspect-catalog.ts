@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { groupBy, mapConcurrently } from "../../../lib/util/collections";
+import { mapConcurrently } from "../../../lib/util/collections";
 import { cleanKeyName, findKeyNameProblem } from "../../../lib/consul/api/key-names";
 import { recommendedVersion } from "../../../lib/consul/versions/releases";
 import { Progress, ProgressCounter } from "../../tools/progress";
@@ -103,7 +103,7 @@ export async function inspectSessions(api: ApiReader): Promise<Session[]> {
 
   // Consul has no index of locks, so this reads all keys. Their values are discarded.
   const keys = await api.read(topics.locks, "kv/?recurse&stale", keysSchema);
-  const keysBySession = groupBy(keys ?? [], ({ Session }) => Session);
+  const keysBySession = Map.groupBy(keys ?? [], ({ Session }) => Session);
 
   // Anyone who knows a session's full ID can release its locks.
   return sessions.map(({ ID, Name, Node, Behavior }) => ({

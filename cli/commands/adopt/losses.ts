@@ -1,4 +1,3 @@
-import { groupBy } from "../../../lib/util/collections";
 import { ports } from "../../../lib/consul/config/node-config";
 import { getReservation } from "../../../lib/consul/config/extra-config";
 import { recommendedVersion } from "../../../lib/consul/versions/releases";
@@ -197,7 +196,7 @@ function findConfigLosses({ agents }: Cluster, keptNodes: ReadonlySet<string>): 
     .flatMap(({ name, config }) => (config?.differences ?? []).map((difference) => ({ ...difference, node: name })));
   const reported = differences.filter(({ from }) => from !== undefined);
 
-  const changes = [...groupBy(reported, ({ key }) => key)].map(([key, nodes]): PossibleLoss => {
+  const changes = [...Map.groupBy(reported, ({ key }) => key)].map(([key, nodes]): PossibleLoss => {
     const outcomes = new Set(nodes.map(({ to, effect }) => `${to}, so ${effect}`));
     return {
       kind: `config.${key}`,

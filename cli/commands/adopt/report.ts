@@ -1,4 +1,3 @@
-import { groupBy } from "../../../lib/util/collections";
 import { getReservation } from "../../../lib/consul/config/extra-config";
 import { escapeControlCharacters } from "../../../lib/util/escape";
 import { formatDocsPath } from "../../../lib/util/hints";
@@ -164,7 +163,7 @@ function formatFindings(plans: readonly AdoptionPlan[]): string[] {
     ...plans.flatMap(({ way, obstacles }) => obstacles.map((message) => ({ way, text: `Blocker: ${message}` }))),
     ...plans.flatMap(({ way, limits }) => limits.map((message) => ({ way, text: `Limit: ${message}` }))),
   ];
-  return [...groupBy(findings, ({ text }) => text)].map(
+  return [...Map.groupBy(findings, ({ text }) => text)].map(
     ([text, group]) => `- ${escapeLine(text)} ${formatScope(group)}`,
   );
 }
@@ -176,7 +175,9 @@ function formatLosses(plans: readonly AdoptionPlan[]): string[] {
     .filter(({ kind }) => !kind.startsWith("config.") && kind !== "unreportedConfig")
     .sort((a, b) => Number(a.items.length === 0) - Number(b.items.length === 0));
   const groups = [
-    ...groupBy(losses, ({ what, fix, items }) => (items.length === 0 ? what : JSON.stringify([what, fix]))).values(),
+    ...Map.groupBy(losses, ({ what, fix, items }) =>
+      items.length === 0 ? what : JSON.stringify([what, fix]),
+    ).values(),
   ];
 
   // Plans differ only in the items on servers, which the first plan includes.
@@ -202,7 +203,7 @@ function formatSettings({ agents }: Cluster): string[] {
   const reported = differences.filter(({ from }) => from !== undefined);
   const unreported = new Set(differences.filter(({ from }) => from === undefined).map(({ key }) => key));
 
-  const rows = [...groupBy(reported, ({ key, to }) => `${key} ${to}`).values()].flatMap((group) => {
+  const rows = [...Map.groupBy(reported, ({ key, to }) => `${key} ${to}`).values()].flatMap((group) => {
     if (group[0] === undefined) return [];
 
     const { key, from = "", to, effect } = group[0];

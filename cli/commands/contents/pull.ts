@@ -2,7 +2,6 @@
 // such as locks) and items that another stack manages according to the ledger.
 
 import { relative } from "path";
-import { groupBy } from "../../../lib/util/collections";
 import { getAll } from "../../../lib/consul/api/client";
 import { DesiredState, folderFor, mainFolder, StackFolder } from "../../../lib/contents/desired";
 import { gitIgnoredMessage, inspectCheckout } from "../../../lib/contents/folder/git";
@@ -71,7 +70,7 @@ async function listInventory({ client: { send }, selection }: Context): Promise<
   return {
     keys: [...keyNames].map((name) => ({ kind: "keys", name })),
     objects,
-    ledgerRecords: groupBy(ledger.records, idOf),
+    ledgerRecords: Map.groupBy(ledger.records, idOf),
   };
 }
 
@@ -216,7 +215,7 @@ function writeAndReport(
 
   const lines = [
     `${stack}: pulled into ${directory}: ${written.added.length} added, ${written.changed.length} changed`,
-    ...[...groupBy(skipped, ({ reason }) => reason)].flatMap(([reason, group]) =>
+    ...[...Map.groupBy(skipped, ({ reason }) => reason)].flatMap(([reason, group]) =>
       formatSection(
         `Skipped, ${reason}:`,
         group.map(({ path }) => path),

@@ -1,5 +1,5 @@
 import { admissionGroup } from "../../../lib/apps/injection";
-import { groupBy, mapConcurrently } from "../../../lib/util/collections";
+import { mapConcurrently } from "../../../lib/util/collections";
 import { KubernetesApi } from "../../../lib/kubernetes/api";
 import { canForwardAcl } from "../../../settings/api-access";
 import { connectsThroughAgents } from "../../../settings/contents";
@@ -39,7 +39,7 @@ export async function checkPermissions({ api, objects, settings }: KubernetesCon
   missing.push(...ungranted.flat());
 
   if (missing.length === 0) return [ok("this identity has the permissions that `pulumi up` needs")];
-  return [...groupBy(missing, ({ namespace }) => namespace)].map(([namespace, permissions]) =>
+  return [...Map.groupBy(missing, ({ namespace }) => namespace)].map(([namespace, permissions]) =>
     fail(
       `missing permissions ${namespace === undefined ? "in the cluster" : `in the namespace ${namespace}`}: ` +
         formatPermissions(permissions),
@@ -61,7 +61,7 @@ export async function isAllowed(api: KubernetesApi, resourceAttributes: Permissi
 async function listRequiredPermissions(api: KubernetesApi, objects: readonly PlannedObject[]): Promise<Permission[]> {
   const permissions: Permission[] = [];
 
-  for (const [apiVersion, ofVersion] of groupBy(objects, (object) => object.apiVersion)) {
+  for (const [apiVersion, ofVersion] of Map.groupBy(objects, (object) => object.apiVersion)) {
     if (apiVersion.startsWith(admissionGroup)) continue;
 
     const plurals = await discoverKinds(api, apiVersion);
@@ -175,7 +175,7 @@ async function checkDelegation(api: KubernetesApi): Promise<Permission[]> {
 
 /** For example "daemonsets.apps (create, patch); pods/exec (create)". */
 function formatPermissions(permissions: readonly Permission[]): string {
-  const byResource = groupBy(permissions, ({ group, resource, subresource, name }) =>
+  const byResource = Map.groupBy(permissions, ({ group, resource, subresource, name }) =>
     [group === "" ? resource : `${resource}.${group}`, subresource, name].filter(Boolean).join("/"),
   );
   return [...byResource].map(([name, all]) => `${name} (${unique(all.map(({ verb }) => verb)).join(", ")})`).join("; ");

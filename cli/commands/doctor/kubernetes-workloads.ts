@@ -1,5 +1,4 @@
 import { findObject, listObjects } from "../../../lib/kubernetes/read";
-import { groupBy } from "../../../lib/util/collections";
 import { formatDocsPath } from "../../../lib/util/hints";
 import { hasPodEnded, ObjectMeta, Pod, PodSpec } from "../../../lib/kubernetes/pod";
 import { cacheName, cachePort } from "../../../lib/node-cache/config";
@@ -54,7 +53,7 @@ function describeConflicts(
 ): Finding[] {
   if (conflicts.length === 0) return [ok(`no other pod declares the host ports ${neededPorts.join(", ")}`)];
 
-  return [...groupBy(conflicts, ({ owner }) => owner)].map(([owner, pods]) => {
+  return [...Map.groupBy(conflicts, ({ owner }) => owner)].map(([owner, pods]) => {
     const ports = unique(pods.flatMap((pod) => pod.ports));
     const blocked = ports.some((port) => agentPorts.includes(port)) ? "no agent can start" : "the cache cannot serve";
 

@@ -1,5 +1,4 @@
 import { canEncryptSystemDisk } from "../../../lib/alicloud/regions";
-import { groupBy } from "../../../lib/util/collections";
 import { getAddressRange } from "../../../lib/util/ip";
 import { Offer } from "./hardware";
 import { Server, VSwitch } from "./model";
@@ -18,7 +17,7 @@ export function groupUsableVswitches(vswitches: readonly VSwitch[]): Map<string,
     .sort(
       (a, b) => rankVswitch(a) - rankVswitch(b) || b.freeAddressCount - a.freeAddressCount || a.id.localeCompare(b.id),
     );
-  return groupBy(ranked, ({ zone }) => zone);
+  return Map.groupBy(ranked, ({ zone }) => zone);
 }
 
 /** Returns up to three of the zones that an offer covers. Zones without encryption are a last resort. */

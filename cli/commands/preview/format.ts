@@ -1,7 +1,6 @@
 import { styleText } from "util";
 import { stringify } from "yaml";
 import { deletionProtectionSuffix, storedOutputsType } from "../../../lib/update/resource-names";
-import { groupBy } from "../../../lib/util/collections";
 import { packaged } from "../../../lib/util/hints";
 import { parseUrn } from "../../../lib/util/urn";
 import type { Violation } from "../../../policy/rules";
@@ -114,7 +113,7 @@ function summarizeViolations(violations: readonly Violation[], paint: Paint): st
 /** Formats one line per resource, indented under its parent. With `full`, each is followed by its inputs. */
 function formatResourceTree(resources: readonly PreviewResource[], full: boolean, paint: Paint): string[] {
   const byUrn = new Map(resources.map((resource) => [resource.urn, resource]));
-  const byParent = groupBy(resources, ({ options }) => options.parent);
+  const byParent = Map.groupBy(resources, ({ options }) => options.parent);
 
   function formatSubtree(resource: PreviewResource, indent: string): string[] {
     const { urn, type, name, options, inputs } = resource;
@@ -154,7 +153,7 @@ function listExplicitDependencies({ name, options }: PreviewResource, { byUrn, b
   const names: string[] = [];
   const impliedUrns = new Set(Object.values(inputDependencies).flat());
 
-  const dependenciesByParent = groupBy(new Set(dependsOn), (urn) => byUrn.get(urn)?.options.parent ?? "");
+  const dependenciesByParent = Map.groupBy(new Set(dependsOn), (urn) => byUrn.get(urn)?.options.parent ?? "");
   for (const parent of [...dependenciesByParent.keys()].sort()) {
     const component = byUrn.get(parent);
     const children = byParent.get(parent) ?? [];

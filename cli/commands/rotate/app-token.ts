@@ -9,7 +9,6 @@ import {
   getHolderTokenName,
   parseGeneration,
 } from "../../../lib/update/resource-names";
-import { groupBy } from "../../../lib/util/collections";
 import { formatSecretCommand } from "../../../lib/util/hints";
 import { revokesPreviousToken } from "../../../settings/apps";
 import type { Deployment } from "../../deployment/deployment";
@@ -52,7 +51,7 @@ export async function listAppRotations(target: DeployTarget): Promise<AppRotatio
   const { apps = [] } = target.deployment.settings;
   const access = getAccessName(target.deployment.component);
   const resources = apps.length === 0 ? [] : await target.deployer.listResourceNames();
-  const byStem = groupBy(resources, (resource) => resource.replace(/\d+$/, ""));
+  const byStem = Map.groupBy(resources, (resource) => resource.replace(/\d+$/, ""));
 
   return apps.map((app, index) => {
     const getName = (generation: number): string => getHolderTokenName(access, app.name, generation);

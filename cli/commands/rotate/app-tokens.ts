@@ -1,7 +1,7 @@
 // One rotation for all entries of consul:apps. Each phase is a single update of a stack.
 
 import { formatNames } from "../../../lib/util/names";
-import { groupBy, mapConcurrently } from "../../../lib/util/collections";
+import { mapConcurrently } from "../../../lib/util/collections";
 import type { Step } from "../../operation/steps";
 import type { DeployTarget } from "../../operation/targets";
 import { AppRotation, describeAppToken, listAppRotations } from "./app-token";
@@ -20,7 +20,7 @@ export async function inspectAppTokens(targets: readonly DeployTarget[], step: b
 
   const started = all.filter(({ rotation }) => !isNewRotation(rotation));
   const subjects: Subject[] = [];
-  for (const [target, apps] of groupBy(started.length > 0 ? started : all, (app) => app.target)) {
+  for (const [target, apps] of Map.groupBy(started.length > 0 ? started : all, (app) => app.target)) {
     subjects.push(await mergeApps(target, apps, step));
   }
   return subjects;

@@ -1,5 +1,4 @@
 import { getNodeName, summarizePod } from "../../../lib/update/agents/pod-status";
-import { groupBy } from "../../../lib/util/collections";
 import { formatDocsPath } from "../../../lib/util/hints";
 import { imagePullFix, isImagePullError } from "../../../lib/kubernetes/job-image";
 import { findCondition, isPodReady, Pod } from "../../../lib/kubernetes/pod";
@@ -34,7 +33,7 @@ export function surveyAgents(
   nodes: readonly Node[] | undefined,
   toleratesAllTaints: boolean,
 ): AgentSurvey {
-  const podsByNode = groupBy(pods, getNodeName);
+  const podsByNode = Map.groupBy(pods, getNodeName);
   const toAgents = (node: string): Agent[] => (podsByNode.get(node) ?? []).slice(0, 1).map((pod) => toAgent(node, pod));
 
   if (nodes === undefined) {
@@ -70,7 +69,7 @@ export function surveyAgents(
 
 /** Reports the agents that are not ready, grouped by Kubernetes' reason. */
 export function describeUnreadyAgents(namespace: string, agents: readonly Agent[]): HopCheck[] {
-  const byReason = groupBy(agents, ({ pod }) => summarizePod(pod, 0).detail);
+  const byReason = Map.groupBy(agents, ({ pod }) => summarizePod(pod, 0).detail);
 
   return [...byReason].map(([reason, affected]) => {
     const message = `the agent is not ready on ${formatNames(affected.map(({ node }) => node))}: ${reason}`;
@@ -111,7 +110,7 @@ function canRunAgent({ metadata: { labels = {} } }: Node): boolean {
 }
 
 function orderByPreference(nodes: readonly Node[]): Node[] {
-  const zones = groupBy(nodes, ({ metadata }) => metadata.labels?.["topology.kubernetes.io/zone"]);
+  const zones = Map.groupBy(nodes, ({ metadata }) => metadata.labels?.["topology.kubernetes.io/zone"]);
   const ranked = [...zones.values()].flatMap((inZone) => inZone.map((node, rank) => ({ node, rank })));
 
   ranked.sort((a, b) => Number(isTainted(a.node)) - Number(isTainted(b.node)) || a.rank - b.rank);

@@ -6,7 +6,7 @@ import { getAppConfigMapName, getAppSecretName } from "../../../lib/update/resou
 import { listsReadinessGate } from "../../../lib/controller/runtime/config";
 import { hasStatus } from "../../../lib/kubernetes/api";
 import { resolveConsulImage } from "../../../lib/pod/image";
-import { groupBy, mapConcurrently } from "../../../lib/util/collections";
+import { mapConcurrently } from "../../../lib/util/collections";
 import { listInjectedApps } from "../../../settings/injection";
 import { listConfigMaps } from "../../health/applications/environment";
 import { listPodSecrets } from "../../health/applications/pods";
@@ -121,7 +121,7 @@ function listWrongFields(pod: V1Pod, { name, drainSeconds }: InjectedApp): strin
 
 /** One cause can affect every application, so only the first detail of each verdict is shown. */
 function describeFaults(faults: readonly Fault[]): HopCheck[] {
-  return [...groupBy(faults, ({ verdict }) => verdict)].map(([verdict, found]) => {
+  return [...Map.groupBy(faults, ({ verdict }) => verdict)].map(([verdict, found]) => {
     const { report, summary, fix } = verdicts[verdict];
     const message = `${summary} ${formatNames(found.map(({ subject }) => subject))}`;
     const detail = found[0]?.detail;

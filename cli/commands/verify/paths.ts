@@ -1,6 +1,5 @@
 // Turns the results of port probes into checks that name the blocked port, its direction and the fix.
 
-import { groupBy } from "../../../lib/util/collections";
 import type { Agent } from "./agents";
 import type { Cluster } from "./context";
 import type { Destination, PortState } from "./ports";
@@ -45,7 +44,7 @@ export function checkGossip(
 
   const blocked = paths.filter(({ state }) => state === "closed");
   if (blocked.length > 0) {
-    const groups = groupBy(blocked, (path) => `${getDirection(path)}, ${describeBlock(path, paths)}`);
+    const groups = Map.groupBy(blocked, (path) => `${getDirection(path)}, ${describeBlock(path, paths)}`);
     return [...groups.values()].flatMap(([first, ...others]) => {
       if (first === undefined) return [];
       const message = `${describeBlock(first, paths)} ${formatRoute([first, ...others])}`;

@@ -7,7 +7,6 @@ import { ObjectCache } from "../../../lib/kubernetes/object-cache";
 import { hasPodEnded, isPodReady, Pod } from "../../../lib/kubernetes/pod";
 import { queryPod } from "../../../lib/kubernetes/pod-api";
 import { getNodeName, summarizePod } from "../../../lib/update/agents/pod-status";
-import { groupBy } from "../../../lib/util/collections";
 import { escapeControlCharacters } from "../../../lib/util/escape";
 import { Pending, poll } from "../../../lib/util/poll";
 import { listFollowedNamespaces } from "../../../settings/controller";
@@ -190,7 +189,7 @@ function findNodeFaults(statuses: readonly ControllerStatus[], agents: readonly 
   const readyNodes = new Set(agents.filter(isPodReady).map(getNodeName));
   const errors = statuses.flatMap(({ nodeErrors }) => nodeErrors).filter(({ node }) => nodes.has(node));
 
-  const byCause = groupBy(errors, ({ node, error }): keyof typeof nodeFaults => {
+  const byCause = Map.groupBy(errors, ({ node, error }): keyof typeof nodeFaults => {
     if (!readyNodes.has(node)) return "agent";
     if (/HTTP 403: .*(ACL not found|Permission denied)/.test(error)) return "token";
     return error.includes(catalogErrorPrefix) ? "leader" : "request";

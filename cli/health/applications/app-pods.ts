@@ -9,7 +9,6 @@ import type { ContainerObject, PodObject } from "../../../lib/controller/runtime
 import { translateReadinessProbe } from "../../../lib/controller/runtime/probe";
 import { findCondition, isPodReady } from "../../../lib/kubernetes/pod";
 import { getAppSecretName } from "../../../lib/update/resource-names";
-import { groupBy } from "../../../lib/util/collections";
 import { formatDocsPath } from "../../../lib/util/hints";
 import type { Instance, Registrations } from "./catalog";
 import { findInjectedApp } from "./labelled-pods";
@@ -36,7 +35,7 @@ export interface RegisteredPod {
 export function listRegisteredPods({ consulNamespace, followed, instances, pods }: Registrations): RegisteredPod[] {
   const agents = indexAgents({ consulNamespace, pods });
   const podsByAddress = indexByAddress(pods);
-  const podsByNode = groupBy(pods, ({ status }) => status?.hostIP);
+  const podsByNode = Map.groupBy(pods, ({ status }) => status?.hostIP);
 
   return instances.flatMap((instance) => {
     const { nodeAddress, port } = instance;

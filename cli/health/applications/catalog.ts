@@ -6,7 +6,6 @@ import { listAppServices, listWritableServices } from "../../../lib/consul/acl/a
 import type { ServicePatterns } from "../../../lib/consul/service-patterns";
 import type { NamespaceConfig } from "../../../lib/controller/runtime/config";
 import { getAppSecretName } from "../../../lib/update/resource-names";
-import { groupBy } from "../../../lib/util/collections";
 import type { Settings } from "../../../settings";
 import { listAddresses, listPodSecrets } from "./pods";
 
@@ -54,7 +53,7 @@ export function listServicePatterns(app: App): ServicePatterns {
 /** A pod is an application's if it has the token. An application without pods has no entry. */
 export function groupPodsByApp(apps: readonly App[], pods: readonly V1Pod[]): Map<App, V1Pod[]> {
   const uses = pods.flatMap((pod) => [...new Set(listPodSecrets(pod))].map((secret) => ({ pod, secret })));
-  const usesBySecret = groupBy(uses, ({ pod, secret }) => `${pod.metadata?.namespace}/${secret}`);
+  const usesBySecret = Map.groupBy(uses, ({ pod, secret }) => `${pod.metadata?.namespace}/${secret}`);
 
   return new Map(
     apps.flatMap((app) => {

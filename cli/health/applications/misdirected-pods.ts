@@ -6,7 +6,6 @@ import { getAppConfigMapName, getAppSecretName } from "../../../lib/update/resou
 import { listSecrets } from "../../../lib/controller/runtime/pod";
 import type { ContainerObject, PodObject } from "../../../lib/controller/runtime/pod-object";
 import { hasPodEnded } from "../../../lib/kubernetes/pod";
-import { groupBy } from "../../../lib/util/collections";
 import { escapeControlCharacters } from "../../../lib/util/escape";
 import { formatDocsPath } from "../../../lib/util/hints";
 import type { Registrations } from "./catalog";
@@ -39,7 +38,7 @@ export function listUnprovenClients(
     status?.hostIP !== undefined && !passing.has(`${status.hostIP} ${status.podIP}`);
   const candidates = pods.filter((pod) => isUnproven(pod) && !hasPodEnded(pod) && !isTerminating(pod));
 
-  return [...groupBy(candidates, ({ metadata }) => metadata?.namespace ?? "")].flatMap(([namespace, ownPods]) => {
+  return [...Map.groupBy(candidates, ({ metadata }) => metadata?.namespace ?? "")].flatMap(([namespace, ownPods]) => {
     const names = apps.filter((app) => app.namespace === namespace).map(({ name }) => name);
     if (names.length === 0 && !loginNamespaces.includes(namespace)) return [];
 
@@ -67,7 +66,7 @@ export function findMisdirectedPods(clients: readonly Client[], configMaps: Conf
       .filter(({ configMap }) => !configMap?.endsWith("consul-access"))
       .map((variable) => ({ pod: client.pod, description: describeVariable(variable, client.container) })),
   );
-  const byPod = groupBy(found, ({ pod }) => pod);
+  const byPod = Map.groupBy(found, ({ pod }) => pod);
 
   return describeWorkloads([...byPod.keys()], (name, pod) => {
     const variables = [...new Set(byPod.get(pod)?.map(({ description }) => description))].join(", ");

@@ -6,7 +6,7 @@ import { ApiError, KubernetesApi } from "../../../lib/kubernetes/api";
 import { ObjectCache } from "../../../lib/kubernetes/object-cache";
 import { hasPodEnded, ObjectMeta } from "../../../lib/kubernetes/pod";
 import { formatWorkload, getWorkload, Workload } from "../../../lib/kubernetes/workload";
-import { groupBy, mapConcurrently } from "../../../lib/util/collections";
+import { mapConcurrently } from "../../../lib/util/collections";
 import type { AppFault, Registrations } from "./catalog";
 import { getLabel, isConnected } from "./labelled-pods";
 import { describeWorkloads, getOwner, isTerminating } from "./pods";
@@ -52,18 +52,18 @@ export async function queryMisplacedLabels(
     .filter((pod) => !hasPodEnded(pod) && !isTerminating(pod));
 
   const candidates = unlabelled.flatMap((pod) => listOwners(pod).map((owner) => ({ pod, owner })));
-  const collections = [...groupBy(candidates, getCollectionPath)];
+  const collections = [...Map.groupBy(candidates, getCollectionPath)];
   const results = await mapConcurrently(collections, concurrentRequests, ([path, own]) => query(api, path, own));
 
   // A CronJob and its Job can both have the label.
-  const byPod = groupBy(
+  const byPod = Map.groupBy(
     results.flatMap(({ misplaced }) => misplaced),
     ({ pod }) => pod,
   );
   const onWorkloads = describeWorkloads([...byPod.keys()], (name, pod) =>
     (byPod.get(pod) ?? []).slice(0, 1).map((label) => describe(name, label)),
   );
-  const unchecked = groupBy(
+  const unchecked = Map.groupBy(
     results.flatMap(({ failure }) => failure ?? []),
     ({ kind }) => kind,
   );
@@ -97,7 +97,7 @@ async function query(
 ): Promise<{ misplaced: MisplacedLabel[]; failure?: Failure }> {
   try {
     const objects = await new ObjectCache<WorkloadObject>(api, path, appLabel).poll();
-    const byName = groupBy(candidates, ({ owner }) => owner.name);
+    const byName = Map.groupBy(candidates, ({ owner }) => owner.name);
     return { misplaced: objects.flatMap((object) => findMisplaced(object, byName.get(object.metadata.name) ?? [])) };
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;

@@ -6,7 +6,6 @@ import { matchesService } from "../../../lib/consul/service-patterns";
 import { listsReadinessGate, readinessGate } from "../../../lib/controller/runtime/config";
 import { findCondition, hasPodEnded, isPodReady } from "../../../lib/kubernetes/pod";
 import { getWorkload, getWorkloadKey } from "../../../lib/kubernetes/workload";
-import { groupBy } from "../../../lib/util/collections";
 import { formatDocsPath } from "../../../lib/util/hints";
 import {
   App,
@@ -82,7 +81,7 @@ function findAppsWithoutInstance(
   });
 
   const absent = missing.filter((app) => !podsByApp.has(app));
-  const byPlatform = groupBy(absent, ({ namespace }) => namespace !== undefined);
+  const byPlatform = Map.groupBy(absent, ({ namespace }) => namespace !== undefined);
   const teams = apps.filter((app) => isTeam(app) && !missing.includes(app));
   const inTeams = [...groupPodsByApp(teams, lasting)].flatMap(([app, ownPods]) => {
     const unexplained = listPodsOfMissingWorkloads(app, ownPods, instances).filter((pod) => !waiting.has(pod));
@@ -105,7 +104,7 @@ function listPodsOfMissingWorkloads(app: App, pods: readonly V1Pod[], instances:
   const isRegistered = matchPods(own);
   const isPassing = matchPods(own.filter((instance) => instance.isPassing));
 
-  const workloads = groupBy(
+  const workloads = Map.groupBy(
     pods.filter((pod) => !isWorker(pod)),
     getWorkloadKey,
   );
@@ -144,7 +143,7 @@ function describeCauses(
   describe: (pods: readonly V1Pod[]) => string,
 ): AppFault[] {
   const diagnosed = pods.map((pod) => ({ pod, ...diagnose(pod) }));
-  const groups = groupBy(diagnosed, ({ pod, message }) => `${getWorkloadKey(pod)} ${message}`);
+  const groups = Map.groupBy(diagnosed, ({ pod, message }) => `${getWorkloadKey(pod)} ${message}`);
 
   return [...groups.values()].flatMap((group) => {
     const subject = describe(group.map(({ pod }) => pod));

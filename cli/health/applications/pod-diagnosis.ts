@@ -9,7 +9,6 @@ import { Pod, summarizePod } from "../../../lib/controller/runtime/pod";
 import type { PodObject } from "../../../lib/controller/runtime/pod-object";
 import { findCondition } from "../../../lib/kubernetes/pod";
 import { getAppSecretName } from "../../../lib/update/resource-names";
-import { groupBy } from "../../../lib/util/collections";
 import { shellQuote } from "../../../lib/util/escape";
 import { formatCommand, formatDocsPath } from "../../../lib/util/hints";
 import { listRegisteredPods } from "./app-pods";
@@ -45,8 +44,8 @@ export function createPodDiagnosis(registrations: Registrations): Diagnose {
   const claimed = new Set(listRegisteredPods(registrations).map(({ instance }) => getKey(instance)));
 
   const instances = registrations.instances.map((found) => ({ ...found, address: found.address || found.nodeAddress }));
-  const byNode = groupBy(instances, ({ nodeAddress }) => nodeAddress);
-  const byAddress = groupBy(instances, ({ address }) => address);
+  const byNode = Map.groupBy(instances, ({ nodeAddress }) => nodeAddress);
+  const byAddress = Map.groupBy(instances, ({ address }) => address);
 
   return (object) => {
     const config = getConfig(object, registrations);

@@ -1,7 +1,6 @@
 import type { V1Container, V1Pod } from "@kubernetes/client-node";
 import { buildLabels } from "../../../lib/kubernetes/labels";
 import { formatWorkload, getWorkload, getWorkloadKey } from "../../../lib/kubernetes/workload";
-import { groupBy } from "../../../lib/util/collections";
 
 export function hasComponent({ metadata }: V1Pod, component: string): boolean {
   return Object.entries(buildLabels(component)).every(([key, value]) => metadata?.labels?.[key] === value);
@@ -44,7 +43,7 @@ export function listPodSecrets(pod: V1Pod): string[] {
 
 /** Returns a message for each workload, in which one pod stands for all. */
 export function describeWorkloads<T>(pods: readonly V1Pod[], describe: (name: string, pod: V1Pod) => T): T[] {
-  return [...groupBy(new Set(pods), getWorkloadKey).values()].flatMap(([first, ...others]) => {
+  return [...Map.groupBy(new Set(pods), getWorkloadKey).values()].flatMap(([first, ...others]) => {
     if (first === undefined) return [];
 
     const count = others.length > 0 ? ` (and ${others.length} more of its workload)` : "";

@@ -6,7 +6,6 @@ import { listsReadinessGate } from "../../../lib/controller/runtime/config";
 import { listSecrets } from "../../../lib/controller/runtime/pod";
 import type { ContainerObject, PodObject } from "../../../lib/controller/runtime/pod-object";
 import { getAppSecretName } from "../../../lib/update/resource-names";
-import { groupBy } from "../../../lib/util/collections";
 import { RegisteredPod, usesHooks } from "./app-pods";
 import { App, groupPodsByApp, Registrations } from "./catalog";
 import { findInjectedApp } from "./labelled-pods";
@@ -20,7 +19,7 @@ const secondsPerUnit: Readonly<Record<string, number>> = { m: 60, h: 3600 };
 export function findShortDrains(registrations: Registrations, registered: readonly RegisteredPod[]): string[] {
   // `findMissingGates` names a pod without the gate, and the hooks drain by themselves.
   const entries = registered.filter(({ pod, isFollowed }) => isFollowed && listsReadinessGate(pod.spec));
-  const entriesByPod = groupBy(entries, ({ pod }) => pod);
+  const entriesByPod = Map.groupBy(entries, ({ pod }) => pod);
   const pods = [...entriesByPod.keys()].filter(
     (pod) => !isWorker(pod) && !isTerminating(pod) && !pod.spec?.containers.some(usesHooks),
   );

@@ -12,7 +12,6 @@ import { agentEndpoint, AppEndpoint, cacheEndpoint } from "../../../lib/apps/end
 import { readinessGate } from "../../../lib/controller/runtime/config";
 import { buildLabels } from "../../../lib/kubernetes/labels";
 import { getAppConfigMapName } from "../../../lib/update/resource-names";
-import { groupBy } from "../../../lib/util/collections";
 import type { Settings } from "../../../settings";
 import type { Scope } from "../../scope";
 import { AppAccess, ControllerFields, EnvVar, tokenEnvironment, TokenReference } from "./app-access";
@@ -143,7 +142,7 @@ export function listAccessConfigMaps(settings: Settings, scope: Scope): AccessCo
   });
 
   const readers = [...own, ...(logins?.namespaces ?? []).map(({ namespace }) => ({ namespace, data: buildData() }))];
-  const shared = [...groupBy(readers, ({ namespace }) => namespace)].map(([namespace, ownReaders]) => ({
+  const shared = [...Map.groupBy(readers, ({ namespace }) => namespace)].map(([namespace, ownReaders]) => ({
     resourceName: `${scope.name}-access-${namespace}`,
     name: "consul-access",
     namespace,

@@ -1,7 +1,6 @@
 // Keeps the external services of a folder consistent if they share a catalog node: same node fields, unique check IDs.
 
 import { isDeepStrictEqual } from "util";
-import { groupBy } from "../../util/collections";
 import type { FileItem, Item, Json } from "../../consul/kinds/model";
 import { normalize } from "../../consul/kinds/normalize";
 import { Check, checksOf, nodeFields, nodeOf } from "../../consul/kinds/registration";
@@ -10,7 +9,7 @@ import { referencedSecrets } from "../secrets";
 /** Each registration overwrites its node, so all services of a node must be written with the same node fields. */
 export function shareNodeFields(items: readonly FileItem[], errors: string[]): FileItem[] {
   const updatesNode = ({ kind, value }: Item): boolean => kind === "services" && !(value as Json).SkipNodeUpdate;
-  const nodes = groupBy(items.filter(updatesNode), nodeOf);
+  const nodes = Map.groupBy(items.filter(updatesNode), nodeOf);
 
   return items.map((item) => {
     if (!updatesNode(item)) return item;

@@ -2,7 +2,6 @@
 
 import { existsSync, mkdirSync, readdirSync, renameSync, rmdirSync, rmSync, writeFileSync } from "fs";
 import { dirname, join } from "path";
-import { groupBy } from "../../util/collections";
 import { isEquivalent } from "../compare";
 import { directories, FileItem, idOf, indexById, Item, KeyValue } from "../../consul/kinds/model";
 import { encodeFileNames, exactFileName } from "./names";
@@ -32,14 +31,14 @@ export function writeFolder(
 ): WrittenFiles {
   const result: WrittenFiles = { added: [], changed: [], different: [], unnamed: [] };
   const current = indexById(renameCollidingFiles(directory, existing, items));
-  const itemsByFile = groupBy(current.values(), ({ file }) => file);
+  const itemsByFile = Map.groupBy(current.values(), ({ file }) => file);
 
   // Keeps Git for Windows from converting line endings in files that are published byte for byte.
   if (!existsSync(join(directory, ".gitattributes"))) {
     writeFile(directory, ".gitattributes", `${exactFileName("*")} -text\n`);
   }
 
-  for (const [kind, group] of groupBy(items, (item) => item.kind)) {
+  for (const [kind, group] of Map.groupBy(items, (item) => item.kind)) {
     const fileNames = encodeFileNames(
       kind === "keys" ? keyNames([...existing, ...group]) : group.map(({ name }) => name),
     );

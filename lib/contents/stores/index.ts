@@ -1,6 +1,5 @@
 // Reads items through the store, or API adapter, of their kind. An object is any item but a key.
 
-import { groupBy } from "../../util/collections";
 import { mergeConcurrentCalls, Send } from "../../consul/api/client";
 import { indexById, Kind, LiveItem } from "../../consul/kinds/model";
 import { entryStore, listEntries } from "./entries";
@@ -19,7 +18,7 @@ export const stores: Readonly<Record<Kind, Store>> = {
 /** Reads items of any kind. Returns those that exist, by ID. */
 export async function readItems(send: Send, items: readonly Lookup[]): Promise<Map<string, LiveItem>> {
   const merged = mergeConcurrentCalls(send);
-  const reads = [...groupBy(items, ({ kind }) => kind)].map(([kind, group]) => stores[kind].read(merged, group));
+  const reads = [...Map.groupBy(items, ({ kind }) => kind)].map(([kind, group]) => stores[kind].read(merged, group));
   return indexById((await Promise.all(reads)).flat());
 }
 

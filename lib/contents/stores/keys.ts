@@ -1,6 +1,5 @@
 // Reads KV keys, and turns plan steps (one change each) into check-and-set transactions.
 
-import { groupBy } from "../../util/collections";
 import { formatKeyPath } from "../../consul/api/key-names";
 import { bytesOf } from "../../consul/kinds/model";
 import type { Step } from "../step";
@@ -13,7 +12,7 @@ export const keyStore: Store = {
     return getKeys(send, names);
   },
   // Each folder has its own token, so folders cannot share a transaction.
-  writes: (steps) => [...groupBy(steps, ({ folder }) => folder).values()].flatMap(writeKeys),
+  writes: (steps) => [...Map.groupBy(steps, ({ folder }) => folder).values()].flatMap(writeKeys),
 };
 
 export function encodeKey(key: string): string {
@@ -30,7 +29,7 @@ function writeKeys(steps: readonly Step[]): Write[] {
     else oversized.push(writeOversizedKey(step));
   }
 
-  const directories = groupBy(transactional.keys(), ({ Key }) => Key.slice(0, Key.lastIndexOf("/") + 1));
+  const directories = Map.groupBy(transactional.keys(), ({ Key }) => Key.slice(0, Key.lastIndexOf("/") + 1));
   const transactions = packOperations(directories.values()).map((operations) => ({
     steps: operations.flatMap((operation) => transactional.get(operation) ?? []),
     request: transaction(operations),

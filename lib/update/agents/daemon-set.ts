@@ -1,4 +1,3 @@
-import { groupBy } from "../../util/collections";
 import { formatLabelSelector, hasStatus, KubernetesApi } from "../../kubernetes/api";
 import { isBeingRemoved, KubernetesNode } from "../../kubernetes/node";
 import { KubernetesObject, ObjectCache } from "../../kubernetes/object-cache";
@@ -175,7 +174,7 @@ export class AgentDaemonSet {
     isPreferred: (pod: AgentPod) => boolean,
   ): Map<string, AgentPod | undefined> {
     const podsByNode = new Map<string, AgentPod | undefined>();
-    for (const [node, onNode] of groupBy(pods, getNodeName)) {
+    for (const [node, onNode] of Map.groupBy(pods, getNodeName)) {
       const summaries = onNode.map((pod) => this.summarize(pod, now));
       const live = summaries.filter(({ phase }) => phase !== "terminating");
       podsByNode.set(node, live.find(isPreferred) ?? live[0] ?? summaries[0]);

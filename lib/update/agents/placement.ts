@@ -1,5 +1,3 @@
-import { groupBy } from "../../util/collections";
-
 /** An entry of Consul's `/v1/health/state/any`. */
 export interface HealthCheck {
   readonly Node: string;
@@ -25,12 +23,12 @@ export function buildPlacement(checks: readonly HealthCheck[]): Placement {
   const unhealthyNodes = new Set(nodeChecks.filter((check) => !isPassing(check)).map(({ Node }) => Node));
 
   const placement = new Map<string, ServiceNodes[]>();
-  for (const ofService of groupBy(serviceChecks, ({ ServiceName }) => ServiceName).values()) {
-    const byNode = groupBy(ofService, ({ Node }) => Node);
+  for (const ofService of Map.groupBy(serviceChecks, ({ ServiceName }) => ServiceName).values()) {
+    const byNode = Map.groupBy(ofService, ({ Node }) => Node);
     const service = { all: new Set(byNode.keys()), healthy: new Set<string>() };
 
     for (const [node, onNode] of byNode) {
-      const instances = [...groupBy(onNode, ({ ServiceID }) => ServiceID).values()];
+      const instances = [...Map.groupBy(onNode, ({ ServiceID }) => ServiceID).values()];
       if (unhealthyNodes.has(node) || !instances.some((instance) => instance.every(isPassing))) continue;
 
       service.healthy.add(node);

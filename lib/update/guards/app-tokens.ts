@@ -1,6 +1,5 @@
 // Which of an application's tokens an update revokes.
 
-import { groupBy } from "../../util/collections";
 import { getAccessName, getHolderTokenName, parseGeneration, parseTokenHolder } from "../resource-names";
 import { ClusterState, getName, listStored, readNamespace } from "../cluster-state";
 
@@ -48,7 +47,7 @@ function indexDeployedTokens(state: ClusterState): ReadonlyMap<string, DeployedT
   });
 
   const deployed = new Map<string, DeployedTokens>();
-  for (const [app, tokens] of groupBy(allTokens, (token) => token.app)) {
+  for (const [app, tokens] of Map.groupBy(allTokens, (token) => token.app)) {
     const generations = tokens.map(({ generation }) => generation);
     const secret = secrets.get(`${access}-${app}`);
     const source = tokens.find(({ urn }) => secret?.propertyDependencies?.data?.includes(urn));

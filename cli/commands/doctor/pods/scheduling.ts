@@ -3,7 +3,6 @@
 import { findObject, listObjects } from "../../../../lib/kubernetes/read";
 import { hasPodEnded } from "../../../../lib/kubernetes/pod";
 import { cacheName } from "../../../../lib/node-cache/config";
-import { groupBy } from "../../../../lib/util/collections";
 import { fail, Finding, hasFailure, ok, unknown, warn } from "../../../report/finding";
 import { requireSettings } from "../context";
 import { KubernetesContext, orAdvisory, unique } from "../kubernetes-context";
@@ -88,7 +87,7 @@ async function readCluster(context: KubernetesContext, workloads: readonly Workl
     );
   const others = running.filter(({ owner }) => owner?.object.kind !== "DaemonSet");
 
-  const groupByNode = (pods: readonly Occupant[]) => groupBy(pods, ({ nodeName }) => nodeName);
+  const groupByNode = (pods: readonly Occupant[]) => Map.groupBy(pods, ({ nodeName }) => nodeName);
   return {
     nodes,
     occupants: groupByNode([...others, ...daemons]),
@@ -174,7 +173,7 @@ function countHosts(verdicts: readonly { readonly node: Node }[]): number {
 /** For example ": 1 cordoned, 2 with too little memory". */
 function formatReasons(verdicts: readonly { readonly reason: string | undefined }[]): string {
   const reasons = verdicts.flatMap(({ reason }) => reason ?? []);
-  const counts = [...groupBy(reasons, (reason) => reason)].map(([reason, { length }]) => `${length} ${reason}`);
+  const counts = [...Map.groupBy(reasons, (reason) => reason)].map(([reason, { length }]) => `${length} ${reason}`);
   return counts.length === 0 ? "" : `: ${counts.join(", ")}`;
 }
 
