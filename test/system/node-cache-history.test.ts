@@ -2,7 +2,7 @@ import assert from "assert/strict";
 import { eventually } from "../support/harness/health";
 import { useCluster } from "../support/local/cluster";
 import { useCleanups } from "../support/runner/cleanup";
-import { KeyHistory } from "../support/system/cache-key-faults";
+import { generatePlan, KeyHistory } from "../support/system/cache-key-faults";
 import { listViolations } from "../support/system/cache-key-history";
 import { requireMachines } from "../support/system/machines-available";
 import { startCache } from "../support/system/node-cache";
@@ -44,7 +44,7 @@ describe("the node-local cache, while keys are written elsewhere and servers are
 
   for (const seed of listSeeds()) {
     it(`gives answers that agree with the acknowledged writes, for seed ${seed}`, async () => {
-      const history = new KeyHistory(cluster, token, seed);
+      const history = new KeyHistory(cluster, token, seed, await generatePlan(seed));
       await history.record();
 
       const { reads, samples, plan } = history;

@@ -31,7 +31,7 @@ const writeIntervalMs = 60;
 const readIntervalMs = 40;
 
 /** Most incidents hit the leader, and half of them take quorum. Gossip notices only the longest. */
-function generatePlan(seed: number): Plan {
+export async function generatePlan(seed: number): Promise<Plan> {
   const action = fc.constantFrom("kill", "kill", "pause", "stop");
   const delayMs = fc.constantFrom(0, 0, 500, 1500, 4000, 4000, 12_000);
   const servers = fc.constantFrom([0], [0], [0], [1], [0, 1], [1, 0], [1, 2], [1, 0, 2]);
@@ -41,7 +41,7 @@ function generatePlan(seed: number): Plan {
   const read = fc.record({ age: fc.constantFrom(0, 1, 1, 2, 2, 3, 5, 8), shape: fc.constantFrom(...readShapes) });
 
   const plan = fc.record({ faults, reads: fc.array(read, { minLength: 200, maxLength: 200 }) });
-  return elementAt(fc.sample(plan, { seed, numRuns: 1, unbiased: true }));
+  return elementAt(await fc.sample<Plan>(plan, { seed, numRuns: 1, plugins: [fc.unbiased()] }));
 }
 
 /** Every shape shows the version: as the number in a key's name, or as the value of `data`. */
@@ -67,7 +67,6 @@ function buildTransaction(folder: string, version: number): object[] {
 export class KeyHistory {
   readonly reads: Read[] = [];
   readonly samples: ServerSample[] = [];
-  readonly plan: Plan;
 
   private readonly servers: readonly string[];
   private readonly failed = new Map<string, Fault["action"]>();
@@ -78,8 +77,8 @@ export class KeyHistory {
     private readonly cluster: Cluster,
     private readonly token: string,
     private readonly seed: number,
+    readonly plan: Plan,
   ) {
-    this.plan = generatePlan(seed);
     this.servers = listNodeNames(cluster, "server");
   }
 
