@@ -108,6 +108,15 @@ describe("documented commands on a local cluster", function () {
       placeholders: async () => ({ "=ID": `=${await createToken()}` }),
       expected: /deleted successfully/,
     },
+    "consul acl auth-method delete -name=METHOD": {
+      before: () =>
+        api().put("acl/auth-method", {
+          Name: "METHOD",
+          Type: "kubernetes",
+          Config: { Host: "https://127.0.0.1:6443", CACert: cluster.caCertificate, ServiceAccountJWT: reviewerJwt },
+        }),
+      expected: /deleted successfully/,
+    },
     "consul force-leave -prune NODE": {
       before: () => cluster.kill("agent-3"),
       placeholders: () => Promise.resolve({ NODE: "agent-3" }),
