@@ -140,7 +140,7 @@ function redactLog(lines: readonly LogLine[], secrets: readonly string[]): LogLi
   return lines.map((line, i) => ({ ...line, message: messages[i] ?? "" }));
 }
 
-function formatLines(origin: object, lines: readonly LogLine[], json: boolean): string {
+function formatLines(origin: { server: string } | { node: string }, lines: readonly LogLine[], json: boolean): string {
   return lines.map((line) => `${json ? JSON.stringify({ ...origin, ...line }) : formatLine(line)}\n`).join("");
 }
 
