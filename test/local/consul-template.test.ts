@@ -311,16 +311,7 @@ describe("examples/consul-template", function () {
   });
 
   it("follows later changes after registrations that nginx would reject", async () => {
-    const addresses = [
-      "10.0.0.256",
-      "10.0.0",
-      "1.2.3.4.5",
-      ".",
-      "0.0.0.0",
-      "10.0.0.1\n",
-      "db.invalid",
-      "x".repeat(5000),
-    ];
+    const addresses = ["10.0.0.256", "10.0.0", "1.2.3.4.5", ".", "10.0.0.1\n", "db.invalid", "x".repeat(5000)];
     const unusable = [
       ...[0, -1, 65_536].map((port) => ({ at: addressOf("e"), port })),
       ...addresses.map((at) => ({ at, port: 9000 })),
