@@ -5,17 +5,13 @@ import { ContentsSync } from "../components/contents/sync";
 import type { AccessTokens } from "../components/kubernetes/apps/access-tokens";
 import { applyInPreviewToo, createLog, runAfter } from "../components/lifecycle";
 import { createRunError } from "../components/pulumi/failure";
-import { resolveOutput } from "../components/pulumi/resolve-output";
 import { getRun } from "../components/pulumi/run";
 import { getStackReference } from "../components/pulumi/stack-reference";
 import type { Scope } from "../components/scope";
-import type { ConsulClient } from "../lib/consul/api/client";
 import { configuredFolders, DesiredState, loadDesiredState } from "../lib/contents/desired";
 import { formatList } from "../lib/contents/format";
 import { checkDefects } from "../lib/contents/guards";
 import { ownerOf } from "../lib/contents/ledger";
-import { cloudAssistantLimits, execLimits } from "../lib/transport/encrypted-exchange";
-import { createRemoteClient } from "../lib/transport/consul-client";
 import { listStored, readInput } from "../lib/update/cluster-state";
 import { runStep } from "../lib/update/run";
 import { steps } from "../lib/update/steps";
@@ -23,6 +19,7 @@ import { Settings } from "../settings";
 import { connectsThroughAgents } from "../settings/contents";
 import { findRelatedContentsFolders, findRelatedStacksWithEsc } from "../settings/related-stacks";
 import type { Agents } from "./agents";
+import { connectToConsul } from "./consul-client";
 import type { Servers } from "./server-types";
 import { Stack } from "./stack";
 
@@ -135,25 +132,4 @@ export function releaseContents(
 
     await runStep({ log: createLog() }, steps.releaseContents, `${scope.name}-contents`, await connect(), owner);
   });
-}
-
-/** Creates a client with the management token. Undefined for the servers of `npm start`. */
-export function connectToConsul(
-  settings: Settings,
-  { transport, outputs }: Servers,
-): ((attempt?: number) => Promise<ConsulClient>) | undefined {
-  if (transport === undefined) return undefined;
-
-  const limits = settings.servers?.platform === "ecs" ? cloudAssistantLimits : execLimits;
-  return async (attempt = 0) => {
-    const token = await resolveOutput(outputs.managementToken);
-    // Agents do not have the management token in a file.
-    return createRemoteClient({
-      transport,
-      limits,
-      token,
-      attempt,
-      managementToken: connectsThroughAgents(settings) ? undefined : token,
-    });
-  };
 }

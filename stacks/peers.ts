@@ -8,7 +8,7 @@ import { digestOf } from "../lib/consul/kinds/model";
 import type { Host } from "../lib/transport/transport";
 import { runStep } from "../lib/update/run";
 import { steps } from "../lib/update/steps";
-import { connectToConsul } from "./contents";
+import { connectToConsul } from "./consul-client";
 import { Servers } from "./server-types";
 import { Stack } from "./stack";
 

@@ -22,7 +22,7 @@ import { ExistingServersSettings, ServersSettings } from "../settings";
 import { callsApiFromNodes } from "../settings/api-access";
 import { agentStackRulePriority, getNodeSecurityGroupId } from "../settings/ownership";
 import { listensForPeers } from "../settings/peers";
-import { connectToConsul } from "./contents";
+import { connectToConsul } from "./consul-client";
 import { useExistingServers } from "./existing-servers";
 import { Servers } from "./server-types";
 import { readServersStack } from "./servers-stack";

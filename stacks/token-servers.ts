@@ -15,7 +15,7 @@ import type { ConsulRoute } from "../lib/transport/consul-client";
 import { listStored } from "../lib/update/cluster-state";
 import type { ServerIdentity } from "../lib/update/stack-ids";
 import type { Settings } from "../settings";
-import { connectToConsul } from "./contents";
+import { connectToConsul } from "./consul-client";
 import type { ServerOutputs, Servers } from "./server-types";
 import type { Stack } from "./stack";
 
