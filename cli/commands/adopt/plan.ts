@@ -14,7 +14,7 @@ import { formatCommand, formatDocsPath } from "../../../lib/util/hints";
 import { findAgentsOnlyBlockers, findMigrationBlockers, findRestoreBlockers, listServerGossipPorts } from "./blockers";
 import { Cluster, findOldestServerVersion, usesTls } from "./cluster";
 import { findLosses, Loss, Strategy } from "./losses";
-import { chooseServerApi, findTokenJobProblem } from "./server-api";
+import { canCreateAgentToken, chooseServerApi, findTokenProblem } from "./server-api";
 import { isMinorVersion, KnownIssue, planUpgrade } from "./upgrade-path";
 
 // `adopt --json` prints the interfaces below, so their field names are part of the public API.
@@ -133,7 +133,7 @@ function planServerMigration(cluster: Cluster, stack: string): AdoptionPlan {
 function planAgentsOnly(cluster: Cluster, stack: string): AdoptionPlan {
   const { config, acls, services } = cluster;
   const oldestVersion = findOldestServerVersion(cluster);
-  const createsAgentToken = findTokenJobProblem(cluster) === undefined;
+  const createsAgentToken = canCreateAgentToken(cluster);
 
   const secretKeys: string[] = [];
   if (config?.encrypted !== false) secretKeys.push("gossipKey");
@@ -286,14 +286,15 @@ function planAclPreparation({ acls, anonymousDiscovery }: Cluster, createsAgentT
 function findAgentsOnlyLimits(cluster: Cluster): string[] {
   const { acls, config } = cluster;
   const api = chooseServerApi(cluster);
-  const tokenProblem = acls === false ? undefined : findTokenJobProblem(cluster);
+  const tokenProblem = acls === false ? undefined : findTokenProblem(cluster);
   const limits: string[] = [];
 
-  if (api && "problem" in api) {
-    const features = acls === false ? "consul:monitoring.scrape" : "consul:apps, logins and monitoring.scrape";
-    limits.push(`${features} cannot be used, because ${api.problem}`);
-  } else if (tokenProblem !== undefined) {
+  if (tokenProblem !== undefined) {
     limits.push(`consul:apps, logins and monitoring.scrape cannot be used, because ${tokenProblem}`);
+  } else if (api && "problem" in api) {
+    limits.push(`consul:monitoring.scrape cannot be used, because ${api.problem}`);
+    if (acls !== false)
+      limits.push("consul:apps and logins need consul:servers.managementToken in addition to agentToken");
   }
 
   for (const domain of [config?.domain, config?.domain === "consul" ? config.altDomain : undefined]) {

@@ -7,7 +7,7 @@ import { listServerGossipPorts } from "./blockers";
 import { Cluster, coversName, usesTls } from "./cluster";
 import type { AdoptionPlan } from "./plan";
 import { escapeLine } from "./report";
-import { chooseServerApi, findTokenJobProblem } from "./server-api";
+import { canCreateAgentToken, chooseServerApi } from "./server-api";
 
 const secretHint = "set with pulumi config set --secret --path";
 
@@ -129,7 +129,7 @@ function renderExistingServerSettings(cluster: Cluster, ca: string | undefined):
 
   if (acls !== false) {
     lines.push(
-      findTokenJobProblem(cluster) === undefined
+      canCreateAgentToken(cluster)
         ? `    managementToken: ${renderPlaceholder(`a token with acl:write, ${secretHint}`)}`
         : `    agentToken: ${renderPlaceholder(`a token for the agents, ${secretHint}`)}`,
     );

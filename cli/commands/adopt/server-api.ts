@@ -80,13 +80,14 @@ function findSharedName(certificates: readonly Certificate[]): string | undefine
     .find((name) => certificates.every((certificate) => coversName(certificate, name)));
 }
 
-/** Why the stack cannot create the agents' token itself, and the fix. Undefined if it can, or if that is unknown. */
-export function findTokenJobProblem(cluster: Cluster): string | undefined {
-  const { config } = cluster;
-  if (config && config.primaryDatacenter !== config.datacenter) {
-    return `tokens belong to the primary datacenter, ${config.primaryDatacenter}. Create them there`;
-  }
+/** Why the stack can create no token at all, and the fix. Undefined if it can, or if that is unknown. */
+export function findTokenProblem({ config }: Cluster): string | undefined {
+  if (config === undefined || config.primaryDatacenter === config.datacenter) return undefined;
+  return `tokens belong to the primary datacenter, ${config.primaryDatacenter}. Create them there`;
+}
 
+/** Only the agents' token needs the servers' API. Agents forward the requests for all others. True if unknown. */
+export function canCreateAgentToken(cluster: Cluster): boolean {
   const api = chooseServerApi(cluster);
-  return api && "problem" in api ? api.problem : undefined;
+  return findTokenProblem(cluster) === undefined && !(api && "problem" in api);
 }

@@ -162,8 +162,19 @@ describe("planAdoption", () => {
   it("does not rely on an API that only listens on loopback, or that restricts writes", () => {
     for (const overrides of [{ http: { port: 8500, exposed: false } }, { restrictsAclApi: true }]) {
       const { limits, steps } = planAgentsOnly(cluster({ acls: true, config: nodeConfig(overrides) }));
-      match(limits.join("\n"), /^consul:apps, logins and monitoring\.scrape cannot be used/);
+      match(
+        limits.join("\n"),
+        /^consul:monitoring\.scrape cannot be used.*\nconsul:apps and logins need .*managementToken/,
+      );
       ok(steps.some(({ what }) => what.includes("consul:servers.agentToken")));
+    }
+  });
+
+  it("offers no tokens in a secondary datacenter, whether or not its API is usable", () => {
+    for (const exposed of [true, false]) {
+      const config = nodeConfig({ primaryDatacenter: "east", http: { port: 8500, exposed } });
+      const { limits } = planAgentsOnly(cluster({ acls: true, config }));
+      match(limits.join("\n"), /^consul:apps, logins and monitoring\.scrape cannot be used, because tokens belong/);
     }
   });
 
