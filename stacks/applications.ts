@@ -79,7 +79,7 @@ function selectRoute(stack: Stack, servers: Servers, agents: Agents): AccessToke
   if (daemonSet && canForwardAcl(settings))
     return routeThroughAgents(stack, cluster, servers.outputs, { daemonSet, ready });
 
-  return (access) => routeThroughJob(cluster, servers.outputs, access.createAccount(cluster, accountName));
+  return (access) => routeThroughJob(stack, cluster, servers.outputs, access.createAccount(cluster, accountName));
 }
 
 /** Whether the stack has a token for an application, an add-on or a login. */

@@ -94,7 +94,8 @@ function createAgentToken(
       stackName: owner,
       protect: false,
       // No agent can forward a request before it has this token.
-      servers: (parent) => routeThroughJob(cluster, outputs, parent.createAccount(cluster, "consul-agents-token")),
+      servers: (parent) =>
+        routeThroughJob(stack, cluster, outputs, parent.createAccount(cluster, "consul-agents-token")),
     },
     cluster.opts,
   );

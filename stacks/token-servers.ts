@@ -1,5 +1,6 @@
 // The route by which `pulumi up` applies ACL tokens, for each shape of stack. None stores the management token in Kubernetes.
 
+import type { V1DeploymentSpec, V1Toleration } from "@kubernetes/client-node";
 import type { DaemonSet } from "@pulumi/kubernetes/apps/v1/daemonSet";
 import * as pulumi from "@pulumi/pulumi";
 import { isDeepStrictEqual } from "util";
@@ -12,7 +13,7 @@ import { resolveServerApi } from "../lib/consul/config/existing-servers";
 import { shortDigest } from "../lib/consul/config/secrets";
 import { createAgentRoute, createJobRoute } from "../lib/kubernetes/consul-routes";
 import type { ConsulRoute } from "../lib/transport/consul-client";
-import { listStored } from "../lib/update/cluster-state";
+import { ClusterState, listStored } from "../lib/update/cluster-state";
 import type { ServerIdentity } from "../lib/update/stack-ids";
 import type { Settings } from "../settings";
 import { connectToConsul } from "./consul-client";
@@ -57,11 +58,11 @@ export function routeThroughAgents(
 
 /** From a temporary pod to the servers. For the agents' own token, and if no agent can forward the requests. */
 export function routeThroughJob(
+  { settings, deployed }: Stack,
   cluster: ClusterAccess,
   outputs: ServerOutputs,
   account: KubernetesObject,
 ): TokenServers {
-  const { settings } = cluster;
   const image = getJobImage(settings);
   const alias = getServerAlias(settings);
 
@@ -77,7 +78,7 @@ export function routeThroughJob(
       pod: {
         serviceAccountName: await resolveOutput(account.metadata.name),
         imagePullSecrets: image.pullSecrets.map((name) => ({ name })),
-        tolerations: listNamedTolerations(settings),
+        tolerations: listNamedTolerations(settings, await deployed),
         affinity: { nodeAffinity: buildNodeAffinity() },
         // The servers accept traffic from the node network, but not from the pod network.
         hostNetwork: true,
@@ -102,11 +103,22 @@ function getServerAlias({ servers, datacenter }: Settings): { url: string; hostA
 }
 
 /** Leaves out a toleration of every taint, with which the scheduler could choose a node that is NotReady. */
-export function listNamedTolerations({ agents }: Settings): object[] {
-  if (agents?.platform !== "kubernetes") return [];
-
-  const tolerations = [...agents.tolerations, ...agents.controller.tolerations];
+export function listNamedTolerations({ agents }: Settings, state: ClusterState | undefined): object[] {
+  const tolerations =
+    agents?.platform === "kubernetes"
+      ? [...agents.tolerations, ...agents.controller.tolerations]
+      : listDeployedTolerations(state);
   return tolerations.filter(({ key = "" }) => key !== "" && !key.startsWith("node.kubernetes.io/"));
+}
+
+/** The update that removes the agents revokes their token while they are still in the state. */
+function listDeployedTolerations(state: ClusterState | undefined): V1Toleration[] {
+  if (state === undefined) return [];
+
+  const workloads = [...listStored(state, "DaemonSet", "agent"), ...listStored(state, "Deployment", "controller")];
+  return workloads.flatMap(
+    ({ inputs }) => (inputs?.spec as Partial<V1DeploymentSpec> | undefined)?.template?.spec?.tolerations ?? [],
+  );
 }
 
 function describeServers(
