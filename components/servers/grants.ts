@@ -1,4 +1,5 @@
 import * as pulumi from "@pulumi/pulumi";
+import { RandomUuid7 } from "@pulumi/random/randomUuid7";
 import { AclObject } from "../../lib/consul/acl/objects";
 import { shortDigest } from "../../lib/consul/config/secrets";
 import type { ConsulRoute } from "../../lib/transport/consul-client";
@@ -7,7 +8,7 @@ import type { ServerIdentity } from "../../lib/update/stack-ids";
 import { steps } from "../../lib/update/steps";
 import { createHook, createLog, skipInRefresh } from "../lifecycle";
 import { getOperation, getRun } from "../pulumi/run";
-import { resolveOutput } from "../pulumi/resolve-output";
+import { resolveOutput, unknownUnlessCreated } from "../pulumi/resolve-output";
 
 /** How an update reaches the servers that store the tokens. */
 export interface TokenServers {
@@ -54,7 +55,8 @@ export class Grants extends pulumi.ComponentResource {
     const hooks = createSyncHooks(name, async () => void (mayHaveKept = await sync(name, args)));
     const grants = pulumi.unsecret(args.objects.apply((objects) => objects.map(omitSecrets)));
     const { identity, tokenDigest } = args.servers;
-    const inputs = { owner: args.owner, servers: identity, tokenDigest, grants };
+    const attempt = createAttemptId(name, grants, opts.parent);
+    const inputs = { owner: args.owner, servers: identity, tokenDigest, grants, attempt };
     const allOpts = pulumi.mergeOptions(opts, { dependsOn: args.servers.dependsOn, hooks });
     super("consul:index:Grants", name, markDestroy(inputs), skipInRefresh(name, allOpts));
     this.registerOutputs();
@@ -79,6 +81,20 @@ export class Grants extends pulumi.ComponentResource {
     const opts = { parent, dependsOn: user, hooks: createSyncHooks(name, this.revokeKept) };
     new pulumi.ComponentResource("consul:index:Revocation", name, markDestroy({ revision }), skipInRefresh(name, opts));
   }
+}
+
+/**
+ * A hook that fails or is killed may have changed Consul, although the state keeps the old inputs. This ID is replaced
+ * before the hook runs, so the next update calls the hook even if the change has been reverted.
+ */
+function createAttemptId(
+  name: string,
+  grants: pulumi.Output<unknown>,
+  parent?: pulumi.Resource,
+): pulumi.Output<string> {
+  const keepers = { grants: grants.apply((value) => shortDigest(JSON.stringify(value))) };
+  const id = new RandomUuid7(`${name}-attempt`, { keepers }, { parent, protect: false });
+  return unknownUnlessCreated(id, id.result);
 }
 
 function createSyncHooks(name: string, apply: () => Promise<void>): pulumi.ResourceHookBinding {

@@ -92,7 +92,7 @@ describe("ACL tokens for applications outside Kubernetes", function () {
     await cluster.waitFor("the token is still accepted", () => rejects(register(token), /403/));
 
     const urns = await project.expectSuccess("pulumi stack --show-urns -s tokens");
-    const [urn = ""] = /urn:\S+::consul-access-grants/.exec(urns) ?? [];
+    const [urn = ""] = /urn:\S+::consul-access-grants(?![\w-])/.exec(urns) ?? [];
     const command = /pulumi state delete .*'URN'/.exec(
       readFileSync(join(programDir, "docs/runbooks/restore-snapshot.md"), "utf8"),
     );
@@ -123,6 +123,19 @@ describe("ACL tokens for applications outside Kubernetes", function () {
     setHolders(billing, { name: "wrong", rules: ['service "wrong" { policy = "write" }'] });
     await project.expectSuccess(project.up);
     deepEqual(Object.keys(await readTokens()).sort(), ["billing", "wrong"]);
+  });
+
+  it("are restored if a change is reverted after it has failed halfway", async () => {
+    setHolders(billing);
+    await project.expectSuccess(project.up);
+
+    setHolders({ name: "wrong", rules: ['service "wrong" {'] });
+    await project.expectFailure(project.up);
+    await cluster.waitFor("the token is still accepted", () => rejects(register(token), /403/));
+
+    setHolders(billing);
+    await project.expectSuccess(project.up);
+    await cluster.waitFor("the token is not accepted", () => register(token));
   });
 
   it("are completed by the next update if one is killed while it applies them", async () => {
