@@ -50,7 +50,7 @@ describe("settings that an earlier release deployed without the required ones", 
       "consul:logins": JSON.stringify(logins),
     };
 
-    throws(() => readSettings(deployed), /9 invalid settings/);
+    throws(() => readSettings(deployed), /7 invalid settings/);
     deepEqual(readDeployedSettings(deployed).apps?.[0]?.kv.read, ["*", "config/{a,b}/"]);
   });
 
