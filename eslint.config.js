@@ -28,6 +28,12 @@ module.exports = tseslint.config(
       ],
       "@typescript-eslint/no-meaningless-void-operator": "off",
       "@typescript-eslint/consistent-type-definitions": "off",
+      // A signature states its types, even if a default value implies them.
+      "@typescript-eslint/no-unnecessary-type-annotations": "off",
+      // Node's streams and servers only implement EventEmitter in its types, and Kubernetes' models are plain data.
+      "@typescript-eslint/no-unsafe-class-instance-assignment": "off",
+      // `as never` marks a value whose type is wrong on purpose.
+      "@typescript-eslint/no-unsafe-never": "off",
     },
   },
   {

@@ -76,8 +76,9 @@ function selectRoute(stack: Stack, servers: Servers, agents: Agents): AccessToke
   const { settings, cluster } = stack;
   const { daemonSet, ready } = agents;
   if (!cluster || !connectsThroughAgents(settings)) return routeThroughServers(stack, servers);
-  if (daemonSet && canForwardAcl(settings))
+  if (daemonSet && canForwardAcl(settings)) {
     return routeThroughAgents(stack, cluster, servers.outputs, { daemonSet, ready });
+  }
 
   return (access) => routeThroughJob(stack, cluster, servers.outputs, access.createAccount(cluster, accountName));
 }

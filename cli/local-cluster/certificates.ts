@@ -53,12 +53,12 @@ export function generatePrivateKey(inputs: ResourceInputs): CreatedResource {
   }
 
   const pair = generateKeyPairSync("ec", { namedCurve: "prime256v1" });
-  const publicKeyPem = pair.publicKey.export({ type: "spki", format: "pem" }).toString();
+  const publicKeyPem = pair.publicKey.export({ type: "spki", format: "pem" });
   return {
     id: sha1(publicKeyPem),
     outputs: {
-      privateKeyPem: pair.privateKey.export({ type: "sec1", format: "pem" }).toString(),
-      privateKeyPemPkcs8: pair.privateKey.export({ type: "pkcs8", format: "pem" }).toString(),
+      privateKeyPem: pair.privateKey.export({ type: "sec1", format: "pem" }),
+      privateKeyPemPkcs8: pair.privateKey.export({ type: "pkcs8", format: "pem" }),
       publicKeyPem,
     },
   };

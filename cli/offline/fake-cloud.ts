@@ -127,7 +127,7 @@ export const fakeRequestOutput = '{"Results":[{"KV":{"Key":"","ModifyIndex":1}}]
 /** Returns what upload.sh prints: a new public key. */
 export function fakeUploadKey(): string {
   const { publicKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
-  return String(publicKey.export({ type: "spki", format: "pem" }));
+  return publicKey.export({ type: "spki", format: "pem" });
 }
 
 /** Returns what certificate.sh prints for a certificate that is valid for another year. */

@@ -224,7 +224,7 @@ function createServer(
       httpEndpoint: "enabled",
       httpTokens: servers.metadataTokens,
       keyName: servers.keyName,
-      // Deprecated, but RamRoleAttachment cannot take over a role without detaching it.
+      // eslint-disable-next-line @typescript-eslint/no-deprecated -- RamRoleAttachment would detach the role first.
       roleName,
       userData: pulumi.secret(userData.apply(encodeUserData)),
       // The digests reveal nothing. If the digests were secrets, they would make all tags secret, and the update hook

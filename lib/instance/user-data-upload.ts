@@ -72,7 +72,7 @@ function sealPassphrase(passphrase: string, instanceKey: string): { SENDER: stri
   }
 
   return {
-    SENDER: String(publicKey.export({ type: "spki", format: "pem" })),
+    SENDER: publicKey.export({ type: "spki", format: "pem" }),
     KEY: encrypt(passphrase, shared.toString("base64")),
   };
 }

@@ -73,8 +73,9 @@ export function createJobRoute(cluster: KubectlOptions, token: string, args: Job
     }
 
     const message = `the pod ${pod.metadata.name} is not running: ${explainNotRunning(pod) ?? "it is starting"}`;
-    if (hasPodEnded(pod))
+    if (hasPodEnded(pod)) {
       return new NonRetryableError(`the pod ${pod.metadata.name} has ended. Run \`pulumi up\` again`);
+    }
     if (!listContainerStatuses(pod).some(({ state }) => isImagePullError(state?.waiting?.reason ?? ""))) {
       return new Error(message);
     }

@@ -80,7 +80,7 @@ export function runWithOneTimeKey(
 async function agreeOnKey(transport: ExchangeArgs["transport"], node: Host): Promise<Exchange> {
   const id = randomUUID();
   const { privateKey, publicKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
-  const args = ["key", id, String(publicKey.export({ type: "spki", format: "pem" }))];
+  const args = ["key", id, publicKey.export({ type: "spki", format: "pem" })];
 
   const printed = await runOnAnyHost(transport, [node], [{ script: "transport/exchange.sh", args }]);
   if (!printed.includes("BEGIN PUBLIC KEY")) throw createOutputError(node, printed);

@@ -1,4 +1,4 @@
-import { execFile, ExecFileException } from "child_process";
+import { execFile, ExecException } from "child_process";
 
 interface ExecuteOptions {
   /** Written to standard input. */
@@ -39,14 +39,14 @@ export function execute(
   args: readonly string[],
   { input, seconds, env }: ExecuteOptions,
 ): Promise<string> {
-  function describeFailure(error: ExecFileException, stderr: string): string {
+  function describeFailure(error: ExecException, stderr: string): string {
     if (error.code === "ENOENT") return `${file} is not on PATH`;
     if (error.killed) return `timed out after ${seconds} s`;
 
     return findLastErrorLine(stderr) || error.message;
   }
 
-  function createError(error: ExecFileException, stderr: string): Error {
+  function createError(error: ExecException, stderr: string): Error {
     const message = describeFailure(error, stderr);
     if (typeof error.code !== "number" || error.killed) return new Error(message);
 

@@ -7,7 +7,7 @@ import type { UnitTestReport } from "../support/program/user-unit-test";
 describe("ConsulCluster under a user's mocks", function () {
   this.timeout("10m");
 
-  it("declares its resources, and opens no socket and starts no process", async () => {
+  it("declares its resources, and opens no socket and starts no process", () => {
     const clusters = [
       { ...readClusterArgs("prod"), contents: "examples/contents" },
       readClusterArgs("dev"),

@@ -215,7 +215,8 @@ describe("DNS for pods", function () {
     for (const name of servers) cluster.start(name);
 
     const answers: string[] = [];
-    for (const deadline = Date.now() + 120_000; answers.length < 200 && Date.now() < deadline; await sleep(10)) {
+    for (const deadline = Date.now() + 120_000; answers.length < 200 && Date.now() < deadline;) {
+      await sleep(10);
       const reply = await queryDns(agent, "moved.service.consul").catch(() => undefined);
       if (reply && reply.rcode !== "SERVFAIL") answers.push(addresses(reply).join() || reply.rcode);
     }

@@ -59,8 +59,9 @@ describe("the advice for orphaned ACL objects, on a real server", function () {
   it("keeps a login working until the manual's command revokes it, and then leaves nothing", async () => {
     const api = cluster.api("server-1");
     const Rules = 'key_prefix "" { policy = "read" }';
-    for (const Name of ["orders", "web"])
+    for (const Name of ["orders", "web"]) {
       await api.put("acl/policy", { Name, Description: `${Name}, ${owner}`, Rules });
+    }
     const app = randomUUID();
     await api.put("acl/token", { SecretID: app, Description: `orders, ${owner}`, Policies: [{ Name: "orders" }] });
     await api.put("kv/config/web", "1");

@@ -32,7 +32,11 @@ describe("a Spring service on WebFlux", function () {
       MANAGEMENT_ENDPOINTS_WEB_EXPOSURE_INCLUDE: "health,env",
       MANAGEMENT_ENDPOINT_ENV_SHOWVALUES: "always",
     });
-    await cluster.waitFor("it has not started", () => Promise.resolve(match(pod?.logs ?? "", /Started App/)), 300);
+    await cluster.waitFor(
+      "it has not started",
+      () => Promise.resolve().then(() => match(pod?.logs ?? "", /Started App/)),
+      300,
+    );
   });
 
   it("gets a change of the shared folder and of its own, and no watch times out", async () => {

@@ -81,7 +81,7 @@ describe("docs/reference/security.md", () => {
   it("is right about what holds for every container", () => {
     for (const { component, spec } of pods) {
       for (const { name, securityContext } of listContainers(spec)) {
-        const context = { ...spec.securityContext, ...securityContext };
+        const context = Object.assign({}, spec.securityContext, securityContext);
 
         deepEqual(
           {

@@ -41,11 +41,12 @@ describe("a cluster in which every node has a taint", () => {
       const pending = pods.filter(({ spec }) => !isTolerated(taint, spec.tolerations ?? [])).map(({ name }) => name);
 
       deepEqual(pending, []);
-      for (const kind of kinds)
+      for (const kind of kinds) {
         ok(
           pods.some(({ type }) => type.endsWith(`:${kind}`)),
           kind,
         );
+      }
     });
   }
 });

@@ -66,7 +66,7 @@ describe("the package", function () {
     return spawnSync(cli, args, { cwd, encoding: "utf8", env: { ...process.env, ...env } });
   }
 
-  it("is installed with the newest release of every peer", async () => {
+  it("is installed with the newest release of every peer", () => {
     const { peerDependencies } = require("../../package.json") as { peerDependencies: Record<string, string> };
     const outdated = spawnSync("npm", ["outdated", "--all", "--json", ...Object.keys(peerDependencies)], {
       cwd: project,

@@ -70,8 +70,9 @@ export function buildAgentConfig(joined: JoinedStack, target: NewCluster, warn: 
 /** Pairs the path of each nested value with Pulumi's, in which a key such as `db.password` needs quotes. */
 function listPulumiPaths(value: unknown, path: string, pulumiPath: string): [string, string][] {
   if (typeof value !== "object" || value === null) return [[path, pulumiPath]];
-  if (Array.isArray(value))
+  if (Array.isArray(value)) {
     return value.flatMap((item, i) => listPulumiPaths(item, `${path}[${i}]`, `${pulumiPath}[${i}]`));
+  }
 
   return Object.entries(value).flatMap(([key, child]) => {
     const segment = /^[a-z][\w-]*$/i.test(key) ? `.${key}` : `[${JSON.stringify(key)}]`;

@@ -57,7 +57,7 @@ export function findSigner(bundle: string, keyText: string): LegacySigner | unde
   const chain = buildChain(signer, latestFirst);
   return {
     certPem: signer.toString(),
-    keyPem: key.export({ type: "pkcs8", format: "pem" }).toString(),
+    keyPem: key.export({ type: "pkcs8", format: "pem" }),
     chainPem: chain.filter((certificate) => !isIssuedBy(certificate, certificate)).join(""),
     expires: new Date(Math.min(...chain.map(({ validTo }) => Date.parse(validTo)))),
   };

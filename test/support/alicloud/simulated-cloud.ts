@@ -63,6 +63,7 @@ export abstract class SimulatedCloud implements Cloud {
     return status === "Running";
   }
 
+  // eslint-disable-next-line @typescript-eslint/no-unused-vars -- for subclasses
   protected hasDisk(_id: string): boolean {
     return false;
   }

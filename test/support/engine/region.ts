@@ -172,8 +172,9 @@ export class RegionCloud extends SimulatedCloud {
 
   protected execute({ id }: SimulatedInstance, { command }: Job): InvocationResult | Promise<InvocationResult> {
     const instance = readRegion(this.file).instances[id];
-    if (isExchange(command) && instance && runsConsul(instance))
+    if (isExchange(command) && instance && runsConsul(instance)) {
       return runFakeExchange(command).then(reportSimulatedResult);
+    }
 
     return reportSimulatedResult(updateRegion(this.file, (region) => simulateCommand(region, id, command)));
   }

@@ -33,7 +33,7 @@ function createProgram(files: readonly string[]): ts.Program {
   host.resolveModuleNameLiterals = (literals, importer) =>
     literals.map(({ text }) =>
       text.startsWith(".")
-        ? ts.resolveModuleName(text, importer, { moduleResolution: ts.ModuleResolutionKind.Node10 }, host)
+        ? ts.resolveModuleName(text, importer, { moduleResolution: ts.ModuleResolutionKind.Bundler }, host)
         : { resolvedModule: undefined },
     );
 

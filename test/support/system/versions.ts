@@ -21,7 +21,7 @@ export function pickNewerVersion(version: string): string {
 export function patchVersion(binary: Buffer, version: string, newVersion: string): Buffer {
   const copy = Buffer.from(binary);
   const offset = copy.indexOf(`${version}\n`);
-  const isUnique = offset > 0 && copy.indexOf(`${version}\n`, offset + 1) < 0;
+  const isUnique = offset > 0 && !copy.includes(`${version}\n`, offset + 1);
   assert(isUnique && newVersion.length === version.length);
 
   copy.write(newVersion, offset);

@@ -17,7 +17,7 @@ describe("collectExtraConfigWarnings", () => {
     [{ dns_config: { Only_Passing: false } }, /not in lower case/],
     [{ "dns_config.only_passing": false }, /nested maps/],
     [{ checks: [{ name: "a", intervall: "1s" }] }, /checks.intervall .*Rename it to interval /],
-    [{ constructor: { a: 1 } }, /constructor is not a documented key/],
+    [Object.fromEntries([["constructor", { a: 1 }]]), /constructor is not a documented key/],
   ];
   for (const [config, expected] of cases) {
     it(`warns about ${JSON.stringify(config)}, which still deploys`, () => {

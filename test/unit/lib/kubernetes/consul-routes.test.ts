@@ -31,7 +31,8 @@ describe("the routes to Consul through a pod", () => {
       response.writeHead(status).end(JSON.stringify({ items: request.url?.includes("/pods?") ? pods : [] }));
     });
   });
-  new WebSocketServer({ server }).on("connection", (socket, { url = "" }) => {
+  new WebSocketServer({ server }).on("connection", (socket, request) => {
+    const url = request.url ?? "";
     requests.push({ method: "GET", url, body: "" });
     socket.on("message", (message: Buffer) => {
       scripts.push({ pod: /pods\/(.*)\/exec/.exec(url)?.[1] ?? "", input: message.toString() });

@@ -59,8 +59,8 @@ describe("the CA of a legacy cluster", function () {
 
   it("accepts keys in the formats of OpenSSL, and converts them to PKCS #8", () => {
     const parameters = "-----BEGIN EC PARAMETERS-----\nBggqhkjOPQMBBw==\n-----END EC PARAMETERS-----\n";
-    const sec1 = createPrivateKey(readKey(root)).export({ type: "sec1", format: "pem" }).toString();
-    const pkcs1 = createPrivateKey(readKey(intermediate)).export({ type: "pkcs1", format: "pem" }).toString();
+    const sec1 = createPrivateKey(readKey(root)).export({ type: "sec1", format: "pem" });
+    const pkcs1 = createPrivateKey(readKey(intermediate)).export({ type: "pkcs1", format: "pem" });
 
     for (const key of [parameters + sec1, toWindowsText(pkcs1)]) {
       match(findSigner(bundle, key)?.keyPem ?? "", /^-----BEGIN PRIVATE KEY-----\n/);
@@ -71,14 +71,7 @@ describe("the CA of a legacy cluster", function () {
   it("cannot sign with an encrypted key, another CA's key or a server's key", () => {
     const encryption = { format: "pem", cipher: "aes-256-cbc", passphrase: "secret" } as const;
     for (const type of ["pkcs8", "sec1"] as const) {
-      equal(
-        parsePrivateKey(
-          createPrivateKey(readKey(root))
-            .export({ type, ...encryption })
-            .toString(),
-        ),
-        undefined,
-      );
+      equal(parsePrivateKey(createPrivateKey(readKey(root)).export({ type, ...encryption })), undefined);
     }
 
     const server = createCertificate(directory, "server", { issuer: root, extensions: ["basicConstraints=CA:false"] });

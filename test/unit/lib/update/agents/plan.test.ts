@@ -104,7 +104,7 @@ describe("planRollout", () => {
     const property = fc.property(scenario, ({ services, lost, window, choices }) => {
       const nodes = Array.from({ length: nodeCount }, (_, index): Changes => (lost.includes(index) ? notReady : {}));
       const isDown = (index: number) => nodes[index] === starting || nodes[index] === notReady;
-      const pick = (agents: readonly Agent[]) => agents[(choices.next().value as number) % agents.length];
+      const pick = (agents: readonly Agent[]) => agents[(choices.next().value ?? 0) % agents.length];
       const set = ({ node }: Agent, changes: Changes) => (nodes[Number(node.slice(1))] = changes);
 
       for (let step = 0; step <= 2 * nodeCount; step++) {

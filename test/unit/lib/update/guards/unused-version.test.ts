@@ -1,5 +1,4 @@
 import { equal } from "assert/strict";
-import type { Tags } from "../../../../../lib/instance/tags";
 import type { CommandResult } from "../../../../../lib/transport/transport";
 import { discountUnusedVersion } from "../../../../../lib/update/guards/unused-version";
 import type { EcsUpdate } from "../../../../../lib/update/update";
@@ -9,7 +8,7 @@ import { createScriptedServers } from "../../../../support/fakes/scripted-server
 async function findDeployed(tagged: string, response: CommandResult): Promise<string | undefined> {
   const transport = createScriptedServers((call) => (call.startsWith("consul-2") ? response : { output: "unused" }));
   const update = { transport, settings: { version: "1.22.7" } } as unknown as EcsUpdate;
-  return (await discountUnusedVersion(update, "consul-2", { "consul-version": tagged } as Tags))["consul-version"];
+  return (await discountUnusedVersion(update, "consul-2", { "consul-version": tagged }))["consul-version"];
 }
 
 describe("discountUnusedVersion", () => {
