@@ -318,7 +318,7 @@ def list_losses(old: Settings, new: Settings) -> List[str]:
     host_address = find_address("route", "get", new.get("retry_join", "").split(":")[0])
     losses = list_lost_listeners(old, host_address)
 
-    for address in list_addresses(old.get("advertise_addr") or old.get("bind_addr", ""), host_address):
+    for address in list_addresses(old.get("advertise_addr") or old.get("bind_addr") or "", host_address):
         if re.fullmatch(r"[\d.]+", address) and address not in (host_address, *WILDCARDS):
             losses.append("has the address %s in the catalog (advertise_addr or bind_addr)" % address)
 
@@ -395,7 +395,7 @@ def plan_installation(arguments: List[str], is_boot: bool, stage: str, etc: str)
     files = parse_files([path for source in sources for path in list_config_files(source)])
     files["hcl-flag"] = parse("\n".join(get_flag_values(arguments, "hcl")), "the agent's -hcl flag")
 
-    settings = {"node_name": os.uname().nodename, **merge_settings(files)}
+    settings: Settings = {"node_name": os.uname().nodename, **merge_settings(files)}
     for flag, key in FLAGS.items():
         for value in get_flag_values(arguments, flag):
             set_value(settings, key, value)

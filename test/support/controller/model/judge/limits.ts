@@ -205,7 +205,7 @@ function keepsTagOfStatefulPod({ rule, world, outages, entries = [], answer = []
 }
 
 export const limits: readonly Limit[] = [
-  { name: "outage", quotation: "A dead instance then leaves when its own check fails.", applies: isUnableToHelp },
+  { name: "outage", quotation: "A dead instance leaves when its own check fails.", applies: isUnableToHelp },
   { name: "fresh start", quotation: "A new pod inherits no instance.", applies: startsAfresh },
   { name: "frozen catalog", quotation: "A hidden instance stays hidden after it recovers", applies: isFrozen },
   {
