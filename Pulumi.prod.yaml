@@ -54,7 +54,7 @@ config:
     # Takes dead and terminating pods out of discovery (docs/reference/controller.md).
     controller:
       enabled: true
-      image: registry-vpc.cn-hangzhou.aliyuncs.com/example/node:24.21.0-alpine # remove along with imageRegistry
+      image: registry-vpc.cn-hangzhou.aliyuncs.com/example/node:26.15.1-alpine # remove along with imageRegistry
     # Recommended from Kubernetes 1.36, to connect pods by a label (docs/operations/applications.md#the-label):
     # injection: { enabled: true }
     updatePace:

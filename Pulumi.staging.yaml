@@ -52,7 +52,7 @@ config:
     # Takes dead and terminating pods out of discovery (docs/reference/controller.md).
     controller:
       enabled: true
-      image: registry-vpc.cn-hangzhou.aliyuncs.com/example/node:24.21.0-alpine # remove along with imageRegistry
+      image: registry-vpc.cn-hangzhou.aliyuncs.com/example/node:26.15.1-alpine # remove along with imageRegistry
   consul:dns:
     coredns: patch
     clusterIp: 172.20.10.53

@@ -7,7 +7,7 @@ import { getRun } from "./run";
 
 /** Fails the update if a resource cannot be registered. */
 export const watchRegistration: pulumi.ResourceTransformation = ({ resource, props, opts }) => {
-  // The constructor sets the URN later. The oldest supported SDK never settles it if an input is rejected.
+  // The constructor sets the URN later.
   const urn = Promise.resolve().then(() => resource.urn);
   failUpdateOnRejection([props, opts.dependsOn, urn]);
   return undefined;

@@ -91,7 +91,7 @@ const benchmarks: Readonly<Record<string, Benchmark>> = {
     run: withConsul(async (binary) => ({ text: await benchmarkKeys(binary, progress) })),
   },
   controller: {
-    title: "one replica on Node 24, with 5,000 simulated pods on 200 nodes, in 20 namespaces",
+    title: "one replica, with 5,000 simulated pods on 200 nodes, in 20 namespaces",
     run: async () => ({ text: await benchmarkController(progress) }),
   },
   cache: {

@@ -2,7 +2,6 @@ import { rmSync } from "fs";
 import { setTimeout as sleep } from "timers/promises";
 import { SimulatedCluster } from "../../test/support/controller/simulated-cluster";
 import { eventually } from "../../test/support/harness/health";
-import { findTool } from "../tools/find";
 import { createTempDir } from "./clusters";
 import { formatMarkdownTable } from "./markdown";
 import { readCpuSeconds, readMemoryMiB } from "./process-usage";
@@ -13,13 +12,13 @@ const phaseSeconds = 70;
 const eventsPerSecond = 10;
 
 /**
- * `npm run bench -- controller`: measures one replica on Node 24, against a simulated API server and simulated agents.
+ * `npm run bench -- controller`: measures one replica against a simulated API server and simulated agents.
  * @returns Markdown
  */
 export async function benchmarkController(progress: (line: string) => void): Promise<string> {
   const cluster = new SimulatedCluster(size);
   const directory = createTempDir();
-  const controller = await cluster.start(directory, await findTool("node-24"));
+  const controller = await cluster.start(directory, process.execPath);
   const { pid } = controller.child;
   const rows: string[][] = [];
 

@@ -9,7 +9,7 @@ import type { ControllerConfig } from "./runtime/config";
 /** The name of the Deployment, of its service account and of its Roles. */
 export const controllerName = "consul-controller";
 /** Node's long-term support line. */
-export const defaultControllerImage = "docker.io/library/node:24.21.0-alpine";
+export const defaultControllerImage = "docker.io/library/node:26.15.1-alpine";
 
 /** The one file outside runtime/ that the controller imports, relative to that folder. */
 const sharedModule = "../../consul/service-patterns";

@@ -809,7 +809,7 @@ export interface ConsulClusterArgs {
        */
       enabled?: boolean;
       /**
-       * The official Node image or a copy of it. Default: "docker.io/library/node:24.21.0-alpine".
+       * The official Node image or a copy of it. Default: "docker.io/library/node:26.15.1-alpine".
        */
       image?: pulumi.Input<string>;
       /**

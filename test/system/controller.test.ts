@@ -84,6 +84,7 @@ describe("the controller, with a real API server and Consul", function () {
   }
 
   before(async function () {
+    // The oldest supported image, which stack files of earlier releases name.
     const node = await findToolOrSkip(this, "node-24");
     await findToolOrSkip(this, "kube-apiserver");
     kube = await startControlPlane();

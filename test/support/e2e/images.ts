@@ -25,6 +25,8 @@ export const images = {
   distroless: `${imageRegistry}/distroless:1`,
   cache: defaultCacheImage,
   controller: defaultControllerImage,
+  /** The default of the previous release, which the upgrade test deploys. */
+  previousController: "docker.io/library/node:24.21.0-alpine",
 } as const;
 
 /** Paths on the host. */
@@ -105,6 +107,7 @@ export async function writeImageArchive(directory: string, contents: ImageConten
     consul: [base, consul],
     coredns: [base, await writeLayer(work, "coredns", { "usr/local/bin/coredns": contents.coredns })],
     controller: [base, node],
+    previousController: [base, node],
     node: [base, node, apps],
     distroless: [base, node, apps, await describeLayer(work, "no-commands.tar")],
   };
