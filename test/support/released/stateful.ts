@@ -4,6 +4,9 @@ import type { StoredResource } from "../../../lib/update/cluster-state";
 const statefulTypes =
   /^(alicloud:ecs\/(instance|ecsDisk|ecsDiskAttachment|securityGroup):|alicloud:oss\/bucket:|random:|tls:index\/privateKey:|kubernetes:core\/v1:(PersistentVolumeClaim|Namespace)$|kubernetes:apps\/v1:StatefulSet$)/;
 
+/** It is replaced whenever the tokens change. */
+const isAttemptId = (urn: string): boolean => urn.endsWith("-grants-attempt");
+
 /**
  * Returns the ID of each stateful resource by URN, and its value, since random resources have no unique ID.
  * @param runPulumi takes the arguments, and returns the output
@@ -15,7 +18,7 @@ export async function readStatefulResources(
   const json = await runPulumi(`stack export -s ${stack} --show-secrets 2>/dev/null`);
   const { deployment } = JSON.parse(json) as { deployment: { resources: StoredResource[] } };
 
-  const resources = deployment.resources.filter(({ type }) => statefulTypes.test(type));
+  const resources = deployment.resources.filter(({ type, urn }) => statefulTypes.test(type) && !isAttemptId(urn));
   return Object.fromEntries(resources.map(({ urn, id, outputs }) => [urn, [id, outputs?.result]]));
 }
 
