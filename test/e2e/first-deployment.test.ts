@@ -186,7 +186,8 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
   });
 
   afterEach(async function () {
-    if (this.currentTest?.isFailed()) console.error(await cluster.describe());
+    const { currentTest } = this;
+    if (currentTest?.isFailed()) console.error(`${currentTest.err?.stack}\n${await cluster.describe()}`);
   });
 
   it("installs the package, and creates a stack with a bucket and alerts", async () => {
