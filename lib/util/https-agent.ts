@@ -59,10 +59,19 @@ class TunnelingAgent extends https.Agent {
 
     // The options keep their `host`, against which the certificate is checked.
     openTunnel(proxy, target, secureContext)
-      .then((socket) => super.createConnection({ ...options, socket } as https.RequestOptions))
+      .then((tunnel) => super.createConnection({ ...options, socket: delayHandshake(tunnel) } as https.RequestOptions))
       .then((socket) => callback(null, socket ?? undefined), callback);
     return undefined;
   }
+}
+
+/**
+ * Node destroys a connected socket that has unread bytes when a request gets it, even if they belong to the TLS handshake.
+ * So the tunnel counts as connecting until then, as a direct connection does.
+ */
+function delayHandshake(tunnel: Duplex): Duplex {
+  setImmediate(() => Object.assign(tunnel, { connecting: false }).emit("connect"));
+  return Object.assign(tunnel, { connecting: true });
 }
 
 /** @param target HOST:PORT */

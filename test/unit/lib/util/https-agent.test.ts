@@ -1,13 +1,16 @@
 import { deepEqual, equal, ok, rejects } from "assert/strict";
+import { execFile } from "child_process";
 import dns from "dns";
 import { once } from "events";
 import { writeFileSync } from "fs";
 import { join } from "path";
 import { rootCertificates } from "tls";
+import { promisify } from "util";
 import { WebSocketServer } from "ws";
 import { sendRequest as queryLegacyCluster } from "../../../../cli/commands/adopt/http-client";
 import { Bucket } from "../../../../cli/deployment/bucket";
 import { openSession } from "../../../../cli/deployment/tunnels/cloud-assistant-session";
+import { programDir } from "../../../../cli/project/paths";
 import { reservePorts } from "../../../../cli/tools/ports";
 import { downloadFile } from "../../../../cli/tools/release";
 import { createCloudApi } from "../../../../lib/alicloud/api";
@@ -103,6 +106,24 @@ describe("outgoing HTTPS requests", () => {
       });
     });
   }
+
+  it("succeed through a proxy if the server's handshake arrives before the request has its socket", async () => {
+    const script = `
+      const { prototype } = http.ClientRequest;
+      const { onSocket } = prototype;
+      prototype.onSocket = function (...args) {
+        onSocket.apply(this, args);
+        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300);
+      };
+      const request = { url: "https://${getHost()}/", method: "GET", headers: {} };
+      require("./lib/util/http").sendRequest(request).then(({ statusCode }) => console.log(statusCode));`;
+
+    // In this process, the server could not respond while the client waits.
+    const args = ["--require", "./lib/typescript-loader.js", "--eval", script];
+    const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: programDir });
+
+    deepEqual({ stdout, tunnels: proxy.tunnels }, { stdout: "200\n", tunnels: [{ target: getHost() }] });
+  });
 
   describe("to a host with an IPv4 and an unreachable IPv6 address", () => {
     const { lookup } = dns;
