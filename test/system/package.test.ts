@@ -120,7 +120,8 @@ console.log([ConsulCluster, appAccess, consulOutputs].map(({ name }) => name).jo
     const files = readdirSync(join(project, "node_modules/consul-alicloud"), { recursive: true }).map(String);
     // The program compiles the controller when it writes its ConfigMap.
     const isSource = (name: string) =>
-      /(?<!\.d)\.ts$/.test(name) && !/^(examples|dist\/lib\/controller\/runtime)\//.test(name);
+      /(?<!\.d)\.ts$/.test(name) &&
+      !/^(examples\/|dist\/lib\/(controller\/runtime\/|consul\/service-patterns))/.test(name);
     const isDevelopmentTool = (name: string) =>
       /^(dist\/)?(hack|test)\b/.test(name) && !["hack", "hack/bench", "hack/bench/results.md"].includes(name);
 
