@@ -30,8 +30,6 @@ module.exports = tseslint.config(
       "@typescript-eslint/consistent-type-definitions": "off",
       // A signature states its types, even if a default value implies them.
       "@typescript-eslint/no-unnecessary-type-annotations": "off",
-      // Node's streams and servers only implement EventEmitter in its types, and Kubernetes' models are plain data.
-      "@typescript-eslint/no-unsafe-class-instance-assignment": "off",
       // `as never` marks a value whose type is wrong on purpose.
       "@typescript-eslint/no-unsafe-never": "off",
     },
@@ -70,6 +68,11 @@ module.exports = tseslint.config(
     rules: {
       "no-restricted-globals": ["error", { name: "fetch", message: "It ignores proxies. Use lib/util/http.ts." }],
     },
+  },
+  {
+    // In Node's types, streams and servers only implement EventEmitter. Kubernetes' models are plain data.
+    files: ["cli/local-cluster/processes.ts", "test/**"],
+    rules: { "@typescript-eslint/no-unsafe-class-instance-assignment": "off" },
   },
   { files: ["cli/**", "hack/**", "test/**", "examples/**/*.js"], rules: { "no-console": "off" } },
   { files: ["**/*.js", "**/*.cjs", "**/*.mjs"], ...tseslint.configs.disableTypeChecked },

@@ -293,8 +293,9 @@ function findAgentsOnlyLimits(cluster: Cluster): string[] {
     limits.push(`consul:apps, logins and monitoring.scrape cannot be used, because ${tokenProblem}`);
   } else if (api && "problem" in api) {
     limits.push(`consul:monitoring.scrape cannot be used, because ${api.problem}`);
-    if (acls !== false)
+    if (acls !== false) {
       limits.push("consul:apps and logins need consul:servers.managementToken in addition to agentToken");
+    }
   }
 
   for (const domain of [config?.domain, config?.domain === "consul" ? config.altDomain : undefined]) {
