@@ -106,9 +106,18 @@ export async function loadEndpoint({ kubeconfig, context }: ConnectOptions): Pro
 
     // Like kubectl, trust the cluster's CA even if it is an intermediate.
     request.allowPartialTrustChain = true;
-    await config.applyToHTTPSOptions(request);
+    await (clientKeyData ? await copyKubeconfig(config) : config).applyToHTTPSOptions(request);
   };
   return { server, authorize };
+}
+
+/** A KubeConfig reuses its first agent, and with it the client certificate, even after a plugin has issued another. */
+async function copyKubeconfig(config: KubeConfig): Promise<KubeConfig> {
+  const { KubeConfig } = await import("@kubernetes/client-node");
+
+  const copy = new KubeConfig();
+  copy.loadFromOptions(config);
+  return copy;
 }
 
 /** @param kubeconfig the contents or the path of a kubeconfig. Defaults to the files that kubectl reads. */
