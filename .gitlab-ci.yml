@@ -104,12 +104,12 @@ weekly:
     matrix:
       # Scripts in .ci.
       - COMMAND:
-          - run --full --shard 1/6
-          - run --full --shard 2/6
-          - run --full --shard 3/6
-          - run --full --shard 4/6
-          - run --full --shard 5/6
-          - run --full --shard 6/6
+          - run --weekly --shard 1/6
+          - run --weekly --shard 2/6
+          - run --weekly --shard 3/6
+          - run --weekly --shard 4/6
+          - run --weekly --shard 5/6
+          - run --weekly --shard 6/6
           - with-release 1.22
           - with-release 2
   variables:

@@ -8,16 +8,17 @@ const { join } = require("path");
  *
  * - `test` runs in `npm test`, with nothing to compile that takes long except Consul
  * - `ci` runs in `.ci/run`: only the files in `core`
- * - `release` runs in `.ci/run --release`. It has every file that boots a server from a new disk
- * - `full` runs in `.ci/run --full`, and in a suite that is started without a flag
+ * - `release` runs in `.ci/run --release`, and in a suite that is started without a flag. It has every other file
  *
- * @typedef {"test" | "ci" | "release" | "full"} Tier
- * @typedef {"core" | "release" | "full"} Scope
+ * The weekly scope runs the same files with more seeds, sizes and combinations (support/runner/scope.ts).
+ *
+ * @typedef {"test" | "ci" | "release"} Tier
+ * @typedef {"core" | "release" | "weekly"} Scope
  *
  * @typedef {object} Entry
  * @property {Tier} tier
  * @property {readonly string[]} [needs] what to prepare before any test starts; see support/runner/prepare-tools.ts
- * @property {readonly string[]} [fullNeeds] what only its tests of the full run need
+ * @property {readonly string[]} [releaseNeeds] what only the tests that CI skips need
  * @property {boolean} [alone] no other file runs meanwhile, because this one reports durations or fills the CPU
  * @property {boolean} [optional] it may skip all of its tests even in CI
  */
@@ -41,7 +42,7 @@ const coreFiles = Object.values(core).flat();
 const tiersByScope = {
   core: ["test", "ci"],
   release: ["test", "ci", "release"],
-  full: ["test", "ci", "release", "full"],
+  weekly: ["test", "ci", "release"],
 };
 
 /**
@@ -59,14 +60,14 @@ const defaults = {
 
 /**
  * Files start in this order, before the unlisted ones. Keep the longest of each tier first, so that they do not finish
- * last. A file can also leave single tests to the full run, with support/runner/scope.ts.
+ * last.
  * @type {Readonly<Record<string, Entry>>}
  */
 const table = {
-  "e2e/two-stacks": { tier: "release", fullNeeds: ["helm"] },
+  "e2e/two-stacks": { tier: "release", releaseNeeds: ["helm"] },
   "e2e/first-deployment": { tier: "release", needs: ["crane"] },
   "e2e/day-two": { tier: "release" },
-  "e2e/server-pods": { tier: "full" },
+  "e2e/server-pods": { tier: "release" },
   "e2e/pod-change-walk": { tier: "release", needs: ["kubernetes-provider"] },
   "e2e/pod-rollout": { tier: "release", needs: ["kubernetes-provider"] },
   "e2e/runbooks": { tier: "release" },
@@ -74,12 +75,12 @@ const table = {
   "e2e/dev-stack": { tier: "release" },
   "e2e/existing-servers": { tier: "release" },
 
-  "system/agent-rollout-large": { tier: "full", needs: ["kubernetes"], alone: true },
+  "system/agent-rollout-large": { tier: "release", needs: ["kubernetes"], alone: true },
   "system/machine-change-walk": { tier: "release", needs: ["machines", "pulumi"] },
   "system/machine-day-two": { tier: "release", needs: ["machines", "pulumi"] },
   "system/zone-outage": { tier: "release", needs: ["machines", "pulumi"] },
   "system/virtual-machine": { tier: "release", needs: ["machines", "qemu"], alone: true },
-  "system/alert-timelines": { tier: "full", needs: ["packaged-promtool"] },
+  "system/alert-timelines": { tier: "release", needs: ["packaged-promtool"] },
   "system/machine-monitoring": { tier: "release", needs: ["machines"] },
   "system/machine-changes": { tier: "release", needs: ["machines"] },
   "system/machine-revert": { tier: "release", needs: ["machines", "pulumi"] },
@@ -104,7 +105,7 @@ const table = {
   "system/cache-rollout": { tier: "release", needs: ["kubernetes"] },
   "system/controller": { tier: "release", needs: ["kubernetes", "node-24"] },
   "system/clients": {
-    tier: "full",
+    tier: "release",
     needs: [
       "nodes",
       "kubernetes",
@@ -123,56 +124,56 @@ const table = {
   "system/doctor-kubernetes": { tier: "release", needs: ["kubernetes"] },
   "system/application-findings": { tier: "release", needs: ["kubernetes", "kubectl"] },
   "system/injection": { tier: "release", needs: ["kubernetes"] },
-  "system/site": { tier: "full", needs: ["chromium"] },
-  "system/kube-servers": { tier: "full", needs: ["kubernetes"] },
+  "system/site": { tier: "release", needs: ["chromium"] },
+  "system/kube-servers": { tier: "release", needs: ["kubernetes"] },
   "system/machine-mirror": { tier: "release", needs: ["machines"] },
   // It needs a newer Consul than the one that can be built from source.
   "system/logins": { tier: "release", optional: true },
-  "system/example-go": { tier: "full" },
+  "system/example-go": { tier: "release" },
 
-  "local/matrix": { tier: "full", needs: ["porcupine", "consul-previous"], alone: true },
-  "local/lost-disks": { tier: "full" },
-  "local/migration": { tier: "full" },
-  "local/migration-cas": { tier: "full" },
-  "local/migration-five": { tier: "full", needs: ["consul-previous"] },
-  "local/migration-docker": { tier: "full" },
-  "local/operations-expired": { tier: "full" },
-  "local/operations-gossip": { tier: "full" },
-  "local/operations-ca": { tier: "full" },
-  "local/faults": { tier: "full" },
-  "local/contents-model": { tier: "full" },
-  "local/gossip": { tier: "full" },
-  "local/interrupt": { tier: "full" },
+  "local/matrix": { tier: "release", needs: ["porcupine", "consul-previous"], alone: true },
+  "local/lost-disks": { tier: "release" },
+  "local/migration": { tier: "release" },
+  "local/migration-cas": { tier: "release" },
+  "local/migration-five": { tier: "release", needs: ["consul-previous"] },
+  "local/migration-docker": { tier: "release" },
+  "local/operations-expired": { tier: "release" },
+  "local/operations-gossip": { tier: "release" },
+  "local/operations-ca": { tier: "release" },
+  "local/faults": { tier: "release" },
+  "local/contents-model": { tier: "release" },
+  "local/gossip": { tier: "release" },
+  "local/interrupt": { tier: "release" },
   "local/monitoring": { tier: "release", needs: ["packaged-promtool"] },
-  "local/operations-version": { tier: "full", needs: ["consul-previous"] },
-  "local/ci-maintain": { tier: "full" },
+  "local/operations-version": { tier: "release", needs: ["consul-previous"] },
+  "local/ci-maintain": { tier: "release" },
   "local/schedule": { tier: "release" },
-  "local/tour": { tier: "full" },
-  "local/tutorial": { tier: "full", needs: ["dig"] },
-  "local/operations-move": { tier: "full" },
-  "local/verify-snapshots": { tier: "full" },
-  "local/restore": { tier: "full" },
-  "local/region-drill": { tier: "full" },
-  "local/spring-app": { tier: "full", needs: ["spring-app", "spring-stock", "nodes"] },
-  "local/spring-team": { tier: "full", needs: ["spring-stock"] },
-  "local/spring-webflux": { tier: "full", needs: ["spring-gateway"] },
-  "local/spring-retry": { tier: "full", needs: ["spring-caller"] },
+  "local/tour": { tier: "release" },
+  "local/tutorial": { tier: "release", needs: ["dig"] },
+  "local/operations-move": { tier: "release" },
+  "local/verify-snapshots": { tier: "release" },
+  "local/restore": { tier: "release" },
+  "local/region-drill": { tier: "release" },
+  "local/spring-app": { tier: "release", needs: ["spring-app", "spring-stock", "nodes"] },
+  "local/spring-team": { tier: "release", needs: ["spring-stock"] },
+  "local/spring-webflux": { tier: "release", needs: ["spring-gateway"] },
+  "local/spring-retry": { tier: "release", needs: ["spring-caller"] },
   "local/spring-discovery": {
-    tier: "full",
+    tier: "release",
     needs: ["spring-stock", "spring-stock-5.0", "spring-stock-4.3", "spring-stock-2.2"],
   },
   "local/spring-settings": {
-    tier: "full",
+    tier: "release",
     needs: ["spring-stock", "spring-stock-5.0", "spring-stock-4.3", "spring-stock-3.1", "spring-stock-2.2"],
   },
-  "local/node-app": { tier: "full", needs: ["node-app"] },
-  "local/go-app": { tier: "full", needs: ["go-app"] },
-  "local/python-app": { tier: "full", needs: ["python-app"] },
-  "local/consul-template": { tier: "full", needs: ["consul-template", "nginx"] },
-  "local/contents-examples": { tier: "full", needs: ["consul-template", "consul-fields", "spring-app"] },
-  "local/dns-many": { tier: "full", needs: ["coredns"] },
-  "local/mirror-image": { tier: "full", needs: ["crane"] },
-  "local/html-report": { tier: "full", needs: ["chromium"], alone: true },
+  "local/node-app": { tier: "release", needs: ["node-app"] },
+  "local/go-app": { tier: "release", needs: ["go-app"] },
+  "local/python-app": { tier: "release", needs: ["python-app"] },
+  "local/consul-template": { tier: "release", needs: ["consul-template", "nginx"] },
+  "local/contents-examples": { tier: "release", needs: ["consul-template", "consul-fields", "spring-app"] },
+  "local/dns-many": { tier: "release", needs: ["coredns"] },
+  "local/mirror-image": { tier: "release", needs: ["crane"] },
+  "local/html-report": { tier: "release", needs: ["chromium"], alone: true },
 
   "local/contents-command": { tier: "release" },
   "local/operations-model": { tier: "release" },
@@ -189,7 +190,7 @@ const table = {
   "local/standby": { tier: "release" },
   "local/server": { tier: "release", needs: ["pulumi"] },
   "local/exec": { tier: "release" },
-  "local/peering": { tier: "release", needs: ["pulumi"], fullNeeds: ["spring-app"] },
+  "local/peering": { tier: "release", needs: ["pulumi", "spring-app"] },
   "local/rotate": { tier: "release" },
   "local/adopt-blockers": { tier: "release" },
   "local/adopt-environment": { tier: "release" },
@@ -252,27 +253,27 @@ const table = {
   "engine/selective-updates": { tier: "release" },
   "engine/server-states": { tier: "release" },
   "engine/zone-outage": { tier: "release" },
-  "engine/kubernetes-provider": { tier: "full", needs: ["kubernetes", "kubectl", "kubernetes-provider"] },
-  "engine/setting-changes": { tier: "full" },
-  "engine/certificates": { tier: "full" },
+  "engine/kubernetes-provider": { tier: "release", needs: ["kubernetes", "kubectl", "kubernetes-provider"] },
+  "engine/setting-changes": { tier: "release" },
+  "engine/certificates": { tier: "release" },
   "engine/user-mocks": { tier: "release" },
-  "engine/schedule": { tier: "full" },
-  "engine/lost-server": { tier: "full" },
-  "engine/lost-zones": { tier: "full" },
-  "engine/peers": { tier: "full" },
-  "engine/quorum-lost": { tier: "full" },
+  "engine/schedule": { tier: "release" },
+  "engine/lost-server": { tier: "release" },
+  "engine/lost-zones": { tier: "release" },
+  "engine/peers": { tier: "release" },
+  "engine/quorum-lost": { tier: "release" },
   "engine/rotate": { tier: "release" },
   "engine/server": { tier: "release" },
-  "engine/token-leaked": { tier: "full" },
-  "engine/restore-runbooks": { tier: "full" },
-  "engine/runbooks": { tier: "full" },
-  "engine/app-tokens": { tier: "full" },
-  "engine/library": { tier: "full" },
-  "engine/replica": { tier: "full" },
-  "engine/contents-agents": { tier: "full" },
-  "engine/two-stacks": { tier: "full" },
+  "engine/token-leaked": { tier: "release" },
+  "engine/restore-runbooks": { tier: "release" },
+  "engine/runbooks": { tier: "release" },
+  "engine/app-tokens": { tier: "release" },
+  "engine/library": { tier: "release" },
+  "engine/replica": { tier: "release" },
+  "engine/contents-agents": { tier: "release" },
+  "engine/two-stacks": { tier: "release" },
   // It needs the language hosts of a Pulumi release.
-  "engine/plugin": { tier: "full", optional: true },
+  "engine/plugin": { tier: "release", optional: true },
 };
 
 /**
@@ -290,12 +291,12 @@ const table = {
  * @param {Scope} scope decides what the files need
  * @returns {TestFile[]} every test file, in the order in which they start
  */
-function listTestFiles(scope = "full") {
+function listTestFiles(scope = "release") {
   const files = Object.entries(defaults).flatMap(([folder, folderDefaults]) =>
     listTestNames(folder).map((name) => {
       const { tier, alone = false, optional = false } = { ...folderDefaults, ...table[name] };
       const needs = [...(folderDefaults.needs ?? []), ...(table[name]?.needs ?? [])];
-      if (scope === "full") needs.push(...(table[name]?.fullNeeds ?? []));
+      if (scope !== "core") needs.push(...(table[name]?.releaseNeeds ?? []));
       return {
         name,
         path: `test/${name}.test.ts`,

@@ -12,13 +12,13 @@ const { estimateSeconds, parseShard, readDurations, recordDuration, selectShard 
 const { runSlowFiles } = require("./support/runner/slow-files");
 const { selectTempRoot } = require("./support/runner/temp-root");
 
-const usage = `usage: node test/run.js [SUITE|FILE]... [--core|--release|--full] [--shard I/N] [--list|--prepare|--record]
+const usage = `usage: node test/run.js [SUITE|FILE]... [--core|--release|--weekly] [--shard I/N] [--list|--prepare|--record]
 
   SUITE      test (the default), system, engine or e2e
   FILE       a test file, such as local/restore or test/local/restore.test.ts
   --core     runs the part that CI runs; the default of \`npm test\`
-  --release  runs the part that must pass before a release
-  --full     runs everything; the default otherwise
+  --release  runs every file, as before a release; the default otherwise
+  --weekly   runs the same files with more seeds, sizes and combinations
   --shard    runs only the Ith of N parts, which take about equally long
   --record   saves the duration of each slow file that passes in test/durations.json, for --shard
   --list     prints the files instead of running them
@@ -76,7 +76,7 @@ async function runFiles(files, scope, { record }) {
   await useFastTools();
   // All tests use this Consul binary instead of searching for their own.
   const env = { ...process.env, CONSUL_BIN: prepared.output, TEST_SCOPE: scope };
-  if (scope === "core") env.TMPDIR = selectTempRoot();
+  if (scope !== "weekly") env.TMPDIR = selectTempRoot();
 
   // Linux shares the CPU by session. In its own, a file's fake services are not starved by the other files.
   const runMocha = async (args, output, nodeFlags = [], extraEnv = {}) => {
@@ -100,7 +100,7 @@ function parseCommandLine() {
   const options = {
     core: flag,
     release: flag,
-    full: flag,
+    weekly: flag,
     list: flag,
     prepare: flag,
     record: flag,
@@ -108,14 +108,12 @@ function parseCommandLine() {
     shard: { type: "string" },
   };
   const { values, positionals } = parseArgs({ options, allowPositionals: true });
-  const scopeFlags = ["core", "release", "full"].filter((name) => values[name]);
+  const scopeFlags = ["core", "release", "weekly"].filter((name) => values[name]);
   if (scopeFlags.length > 1) throw new Error(`--${scopeFlags.join(" and --")} cannot be combined`);
 
   const selectors = positionals.length > 0 ? positionals : ["test"];
-  const fileScope = scopeFlags[0] ?? (selectors.join() === "test" ? "core" : "full");
-  // The release tier adds files, but not the tests that a file leaves to the full run.
-  const scope = fileScope === "full" ? "full" : "core";
-  const files = selectShard(selectFiles(selectors, fileScope), parseShard(values.shard ?? "1/1"), scope);
+  const scope = scopeFlags[0] ?? (selectors.join() === "test" ? "core" : "release");
+  const files = selectShard(selectFiles(selectors, scope), parseShard(values.shard ?? "1/1"), scope);
   return { flags: values, scope, files };
 }
 

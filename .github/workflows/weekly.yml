@@ -1,4 +1,4 @@
-# Runs `.ci/run --full` every week, plus the tests against HashiCorp's official Consul releases, to give early warning of
+# Runs `.ci/run --weekly` every week, plus the tests against HashiCorp's official Consul releases, to give early warning of
 # an approaching expiry date or a breaking Consul release. The release workflow requires the same tests.
 #
 # If a run fails, GitHub notifies the user who last changed `cron`. See docs/contributing/assumptions/pipelines.md for what GitHub
@@ -25,12 +25,12 @@ jobs:
       matrix:
         # Scripts in .ci.
         command:
-          - run --full --shard 1/6
-          - run --full --shard 2/6
-          - run --full --shard 3/6
-          - run --full --shard 4/6
-          - run --full --shard 5/6
-          - run --full --shard 6/6
+          - run --weekly --shard 1/6
+          - run --weekly --shard 2/6
+          - run --weekly --shard 3/6
+          - run --weekly --shard 4/6
+          - run --weekly --shard 5/6
+          - run --weekly --shard 6/6
           - with-release 1.22
           - with-release 2
     env:

@@ -6,18 +6,18 @@ import { formatWithPrettier } from "./prettier";
 export const testCoverageFile = "docs/contributing/test-coverage.md";
 
 const { selectFiles } = require("../../test/plan") as {
-  selectFiles: (names: readonly string[], scope: "full") => { name: string; tier: string }[];
+  selectFiles: (names: readonly string[], scope: "release") => { name: string; tier: string }[];
 };
 
-const tiersByHeading = { CI: ["test", "ci"], Release: ["release"], Full: ["full"] };
+const tiersByHeading = { CI: ["test", "ci"], Release: ["release"] };
 
 /** The last cell of a table row, if it starts with a heading. */
-const runsInCell = /(?<=\| )(?:CI|Release|Full): [^|\n]*(?=\|$)/gm;
+const runsInCell = /(?<=\| )(?:CI|Release): [^|\n]*(?=\|$)/gm;
 
 /** @throws if the cell names a test file that does not exist */
 function groupByTier(cell: string): string {
   const names = [...cell.matchAll(/`(.+?)`/g)].map(([, name = ""]) => name);
-  const files = selectFiles(names, "full").toSorted((a, b) => a.name.localeCompare(b.name, "en"));
+  const files = selectFiles(names, "release").toSorted((a, b) => a.name.localeCompare(b.name, "en"));
 
   return Object.entries(tiersByHeading)
     .flatMap(([heading, tiers]) => {

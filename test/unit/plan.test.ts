@@ -24,12 +24,12 @@ describe("the test plan", () => {
     deepEqual(stale, []);
   });
 
-  it("runs every test file in exactly one suite of the full run", () => {
+  it("runs every test file in exactly one suite of the release tier", () => {
     const testFiles = readdirSync(join(programDir, "test"), { recursive: true, encoding: "utf8" })
       .filter((file) => file.endsWith(".test.ts"))
       .map((file) => `test/${file}`);
 
-    const planned = ["test", "system", "engine", "e2e"].flatMap((suite) => listFiles(suite, "--full"));
+    const planned = ["test", "system", "engine", "e2e"].flatMap((suite) => listFiles(suite, "--release"));
 
     deepEqual(planned.sort(), testFiles.sort());
   });
@@ -40,12 +40,10 @@ describe("the test plan", () => {
     deepEqual(listFiles("system", "engine", "e2e", "--core").sort(), expected.sort());
   });
 
-  it("runs unlisted slow files and those that boot instances before a release", () => {
-    const release = listFiles("system", "--release");
-    const booting = Object.keys(table).filter((name) => table[name]?.needs?.includes("machines"));
+  it("has no file that runs only weekly", () => {
+    const suites = ["test", "system", "engine", "e2e"];
 
-    for (const name of [...booting, "local/ui"]) ok(release.includes(`test/${name}.test.ts`), name);
-    ok(!release.includes("test/local/matrix.test.ts"));
+    deepEqual(listFiles(...suites, "--weekly"), listFiles(...suites, "--release"));
   });
 
   it("puts every file in exactly one shard", () => {
@@ -56,13 +54,13 @@ describe("the test plan", () => {
   });
 
   it("balances the shards by the durations of the scope", () => {
-    const durations = { a: { core: 10, full: 90 }, b: { core: 20 }, c: { core: 30 } };
+    const durations = { a: { core: 10, release: 90 }, b: { core: 20 }, c: { core: 30 } };
     const files = Object.keys(durations).map((name) => ({ name, tier: "ci" }));
     const listSecond = (scope: Scope) =>
       selectShard(files, parseShard("2/2"), scope, durations).map(({ name }) => name);
 
     deepEqual(listSecond("core"), ["a", "b"]);
-    deepEqual(listSecond("full"), ["b", "c"]);
+    deepEqual(listSecond("release"), ["b", "c"]);
   });
 
   it("runs an unlisted file by default, and the fault matrix only without --core", () => {

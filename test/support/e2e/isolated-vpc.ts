@@ -16,7 +16,7 @@ import { createCertificate } from "../alicloud/certificate";
 import { FakeBucket } from "../fakes/bucket";
 import { createSigner, Signer } from "../fixtures/release-signer";
 import { resolveTestedConsul, testedVersion } from "../runner/consul-binary";
-import { isFullRun } from "../runner/scope";
+import { isWeeklyRun } from "../runner/scope";
 import { appendToImage } from "../system/machine";
 import { listenIn, mirrorAddress } from "../system/machine-services";
 import { Cluster } from "./cluster";
@@ -52,7 +52,7 @@ export async function isolateVpc(cluster: Cluster, stacks: Stacks): Promise<Isol
 
   const dockerHub = await startRegistry(sandbox, 5000);
   // With one store behind both names, crane finds the layers in place, which saves time.
-  const acr = isFullRun ? await startRegistry(sandbox, 5001) : dockerHub;
+  const acr = isWeeklyRun ? await startRegistry(sandbox, 5001) : dockerHub;
   await moveImagesTo(dockerHub, cluster);
   const registry = {
     host: `registry.${region}.aliyuncs.com`,

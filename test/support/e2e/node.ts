@@ -4,7 +4,7 @@ import { once } from "events";
 import { mkdir, writeFile } from "fs/promises";
 import { join } from "path";
 import { goEnv } from "../runner/go-runtime";
-import { isFullRun } from "../runner/scope";
+import { isWeeklyRun } from "../runner/scope";
 import { execute, findChild, SandboxContext } from "../system/machine";
 import { getNodeRootfs, images } from "./images";
 
@@ -14,7 +14,7 @@ export const podCidr = "10.244.0.0/16";
  * Every exec probe starts the runtime, and with containerd's default that takes a tenth of a cluster's CPU time. CI
  * therefore uses crun. The full run and the availability measurements use the default.
  */
-const ociRuntime = isFullRun ? "runc" : "crun";
+const ociRuntime = isWeeklyRun ? "runc" : "crun";
 
 export interface NodeOptions {
   /** In Kubernetes. */

@@ -4,7 +4,7 @@ import { dirname, join } from "path";
 import { programDir } from "../../../cli/project/paths";
 import type { StoredResource } from "../../../lib/update/cluster-state";
 import { storedOutputsType } from "../../../lib/update/resource-names";
-import { isFullRun } from "../runner/scope";
+import { isWeeklyRun } from "../runner/scope";
 import { Project } from "./project";
 import { readRegion } from "./region";
 
@@ -39,7 +39,7 @@ function precedesGuard({ type, outputs }: StoredResource): boolean {
 export async function expectRejection(
   project: Project,
   error: RegExp,
-  { flags = "", inPreview = isFullRun, canExport = true } = {},
+  { flags = "", inPreview = isWeeklyRun, canExport = true } = {},
 ): Promise<void> {
   const inspect = async () => ({
     resources: (await exportResources(project)).filter((resource) => !precedesGuard(resource)),

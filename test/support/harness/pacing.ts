@@ -1,4 +1,4 @@
-import { isFullRun } from "../runner/scope";
+import { isWeeklyRun } from "../runner/scope";
 
 /**
  * Returns the pause before the next check, if each check starts processes. Without a growing pause, a long wait keeps a
@@ -14,7 +14,7 @@ export function getPauseAfterSlowCheck(startedAt: number): number {
 
 /** The same for a check that only sends a request. Drills time their waits, so the pause grows only in CI. */
 export function getPauseAfterQuickCheck(startedAt: number): number {
-  if (isFullRun) return 50;
+  if (isWeeklyRun) return 50;
 
   return Math.min(Math.max((performance.now() - startedAt) / 10, 50), 500);
 }

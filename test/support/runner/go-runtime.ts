@@ -1,6 +1,6 @@
 // Consul, Pulumi and Kubernetes are Go programs. These variables make them use less CPU time.
 
-import { isFullRun } from "./scope";
+import { isWeeklyRun } from "./scope";
 
 const rareCollections = { GOGC: "300" };
 
@@ -8,7 +8,7 @@ const rareCollections = { GOGC: "300" };
 const oneThread = { GOMAXPROCS: "1" };
 
 /** For the programs that the tests start themselves. */
-export const goEnv: Readonly<Record<string, string>> = { ...rareCollections, ...(isFullRun ? {} : oneThread) };
+export const goEnv: Readonly<Record<string, string>> = { ...rareCollections, ...(isWeeklyRun ? {} : oneThread) };
 
 /** `NAME=VALUE` entries for pods and instances. The full run and the measurements leave them as they are in production. */
-export const guestGoEnv: readonly string[] = isFullRun ? [] : Object.entries(goEnv).map((entry) => entry.join("="));
+export const guestGoEnv: readonly string[] = isWeeklyRun ? [] : Object.entries(goEnv).map((entry) => entry.join("="));

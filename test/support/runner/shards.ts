@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 
-export type Scope = "core" | "full";
+export type Scope = "core" | "release" | "weekly";
 
 /** Seconds by file name. They are weights: each was measured while other files shared the host. */
 type Durations = Record<string, Partial<Record<Scope, number>>>;
@@ -31,7 +31,8 @@ export function parseShard(text: string): Shard {
 }
 
 export function estimateSeconds({ name, tier }: PlannedFile, scope: Scope, durations: Durations): number {
-  return durations[name]?.[scope] ?? durations[name]?.core ?? assumedSeconds[tier === "test" ? "quick" : "slow"];
+  const recorded = durations[name] ?? {};
+  return recorded[scope] ?? recorded.release ?? recorded.core ?? assumedSeconds[tier === "test" ? "quick" : "slow"];
 }
 
 /** Gives each file, longest first, to the shard that has the least work so far. Keeps the order of the files. */

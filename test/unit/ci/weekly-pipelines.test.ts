@@ -54,7 +54,7 @@ function listScheduledJobs(scheduleVariables: Variables): string[] {
 }
 
 describe("the weekly pipelines", () => {
-  const shards = [1, 2, 3, 4, 5, 6].map((index) => `run --full --shard ${index}/6`);
+  const shards = [1, 2, 3, 4, 5, 6].map((index) => `run --weekly --shard ${index}/6`);
   const commands = [...shards, "with-release 1.22", "with-release 2"];
 
   it("run .ci/run and test official Consul releases on GitHub", () => {
@@ -213,7 +213,7 @@ describe(".ci/run", () => {
     ok(!step.test(stdout), stdout);
   });
 
-  it("runs the core of each suite, or with --full all of it and the tests 14 months ahead", () => {
+  it("runs the core of each suite, or with --weekly all of it and the tests 14 months ahead", () => {
     const listTestCommands = (...args: string[]) => runCi({ npm: "npm $*" }, args).stdout.match(/^npm (run )?test.*/gm);
 
     deepEqual(listTestCommands(), [
@@ -224,19 +224,21 @@ describe(".ci/run", () => {
       "npm test -- --release --shard 1/1",
       "npm test -- system engine e2e --release --shard 1/1",
     ]);
-    deepEqual(listTestCommands("--full"), [
-      "npm test -- --full --shard 1/1",
+    deepEqual(listTestCommands("--weekly"), [
+      "npm test -- --weekly --shard 1/1",
       "npm run test:ahead",
-      "npm test -- system engine e2e --full --shard 1/1",
+      "npm test -- system engine e2e --weekly --shard 1/1",
     ]);
   });
 
   it("runs each step that is not sharded in one shard", () => {
-    const outputs = ["1/3", "2/3", "3/3"].map((shard) => runCi({ npm: "npm $*" }, ["--full", "--shard", shard]).stdout);
+    const outputs = ["1/3", "2/3", "3/3"].map(
+      (shard) => runCi({ npm: "npm $*" }, ["--weekly", "--shard", shard]).stdout,
+    );
     const countShards = (pattern: RegExp) => outputs.filter((output) => pattern.test(output)).length;
 
     deepEqual(
-      [/^== lint$/m, /^npm run test:ahead/m, /^npm start/m, /e2e --full --shard 2\/3/].map(countShards),
+      [/^== lint$/m, /^npm run test:ahead/m, /^npm start/m, /e2e --weekly --shard 2\/3/].map(countShards),
       [1, 1, 1, 1],
     );
     equal(runCi({}, ["--shard", "4/3"]).status, 2);
@@ -276,6 +278,6 @@ describe(".ci/run", () => {
 
   it("rejects an unknown argument before it runs anything", () => {
     const { status, stdout, stderr } = runCi({}, ["--ful"]);
-    deepEqual([status, stdout, stderr], [2, "", "usage: .ci/run [--release|--full] [--shard I/N]\n"]);
+    deepEqual([status, stdout, stderr], [2, "", "usage: .ci/run [--release|--weekly] [--shard I/N]\n"]);
   });
 });

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "timers/promises";
 import { Machine } from "../../system/machine";
 import { findLeader, runConsul, Testbed, waitUntilCorrect } from "../../e2e/testbed";
 import { appNamespace } from "../../e2e/workload";
-import { isFullRun } from "../../runner/scope";
+import { isWeeklyRun } from "../../runner/scope";
 import { cutPower, findAgentPid, listAgentPods, pinAgentsTo, restorePower } from "./faults";
 import { ClusterEvent, expectDiscoverable, expectNoImpact, timeUntil } from "./scenario";
 
@@ -69,7 +69,7 @@ async function countAgentRestarts(testbed: Testbed): Promise<number> {
 }
 
 /** CI's shorter outage still outlasts the ACL cache, and the 40 s after which the liveness probe would kill an agent. */
-const outage = isFullRun
+const outage = isWeeklyRun
   ? { beforeRestartMs: 20_000, afterRestartMs: 70_000 }
   : { beforeRestartMs: 5_000, afterRestartMs: 45_000 };
 

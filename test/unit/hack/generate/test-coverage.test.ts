@@ -8,6 +8,6 @@ describe("the manual's table of test coverage", () => {
 
     equal(page, await generateTestCoverage(), "run `npm run expected`");
     const table = page.split("\n\n").find((block) => block.includes("| Runs in")) ?? "";
-    for (const row of table.split("\n").slice(2)) match(row, /\| (CI|Release|Full): `[^|]+\|$/);
+    for (const row of table.split("\n").slice(2)) match(row, /\| (CI|Release): `[^|]+\|$/);
   });
 });
