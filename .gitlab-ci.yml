@@ -98,18 +98,17 @@ weekly:
     entrypoint: [""]
   rules:
     - if: $CI_PIPELINE_SOURCE == "schedule" && $WEEKLY == "yes"
-    # A release requires the same tests.
     - if: $CI_COMMIT_TAG =~ /^v\d/
   parallel:
     matrix:
       # Scripts in .ci.
       - COMMAND:
-          - run --weekly --shard 1/6
-          - run --weekly --shard 2/6
-          - run --weekly --shard 3/6
-          - run --weekly --shard 4/6
-          - run --weekly --shard 5/6
-          - run --weekly --shard 6/6
+          - run --shard 1/6
+          - run --shard 2/6
+          - run --shard 3/6
+          - run --shard 4/6
+          - run --shard 5/6
+          - run --shard 6/6
           - with-release 1.22
           - with-release 2
   variables:
@@ -118,7 +117,8 @@ weekly:
   script:
     - .ci/install-tools
     # The image includes several Node versions.
-    - MACHINES=required fnm exec --using=26 .ci/$COMMAND
+    - if [ -n "$CI_COMMIT_TAG" ]; then SCOPE=--release; else SCOPE=--weekly; fi
+    - MACHINES=required fnm exec --using=26 .ci/$COMMAND "$SCOPE"
 
 preview:
   extends: .stack

@@ -121,7 +121,7 @@ describe("the GitHub and GitLab pipelines", () => {
     deepEqual(new Set(versions.map(([, version]) => `>=${version}`)), new Set([packageJson.engines.node]));
   });
 
-  it("run every shard of .ci/run for a pull request, and of the full tier before a release", () => {
+  it("run every shard of .ci/run for a pull request, and of the release tier before a release", () => {
     const { on, jobs } = getWorkflow("test.yml");
     const { test, release } = getWorkflow("release.yml").jobs;
 

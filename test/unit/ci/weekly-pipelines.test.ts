@@ -54,26 +54,30 @@ function listScheduledJobs(scheduleVariables: Variables): string[] {
 }
 
 describe("the weekly pipelines", () => {
-  const shards = [1, 2, 3, 4, 5, 6].map((index) => `run --weekly --shard ${index}/6`);
+  const shards = [1, 2, 3, 4, 5, 6].map((index) => `run --shard ${index}/6`);
   const commands = [...shards, "with-release 1.22", "with-release 2"];
 
   it("run .ci/run and test official Consul releases on GitHub", () => {
     const workflow = parse(readProjectFile(".github/workflows/weekly.yml")) as {
       on: { schedule: { cron: string }[] };
-      jobs: { tests: { strategy: object; steps: { run?: string }[] } };
+      jobs: { tests: { strategy: object; env: Record<string, string>; steps: { run?: string }[] } };
     };
 
     match(workflow.on.schedule[0]?.cron ?? "", /^\d+ \d+ \* \* \d$/);
     deepEqual(workflow.jobs.tests.strategy, { "fail-fast": false, matrix: { command: commands } });
+    equal(workflow.jobs.tests.env.SCOPE, "${{ github.ref_type == 'tag' && '--release' || '--weekly' }}");
     equal(
       workflow.jobs.tests.steps.at(-1)?.run,
-      'sudo env "PATH=$PATH" "HOME=$HOME" CI=true MACHINES=required .ci/$COMMAND',
+      'sudo env "PATH=$PATH" "HOME=$HOME" CI=true MACHINES=required .ci/$COMMAND "$SCOPE"',
     );
   });
 
   it("run the same commands on GitLab, with the same Pulumi version as the other jobs", () => {
     deepEqual(gitlabJobs.weekly?.parallel, { matrix: [{ COMMAND: commands }] });
-    match(gitlabJobs.weekly.script?.join() ?? "", / \.ci\/\$COMMAND$/);
+    match(
+      gitlabJobs.weekly.script?.join() ?? "",
+      /CI_COMMIT_TAG" \]; then SCOPE=--release; else SCOPE=--weekly.* \.ci\/\$COMMAND "\$SCOPE"$/,
+    );
     equal(gitlabJobs.weekly.image?.name.split(":")[1], defaultImage.split(":")[1]);
   });
 
