@@ -6,7 +6,7 @@ import { resolve } from "path";
 import { buffer } from "stream/consumers";
 import { gunzipSync } from "zlib";
 import { connectOptions, nameFailedAddresses } from "../util/connect";
-import { readTrustedCas } from "../util/https-agent";
+import { readTrustedCas, TunnelingAgent } from "../util/https-agent";
 import { findProxy } from "../util/proxy";
 import { getPluginCredential } from "./credential-plugin";
 import { ConnectOptions, findActiveContext, KubeconfigDocument, readDocuments } from "./kubeconfig";
@@ -94,6 +94,8 @@ export async function loadEndpoint({ kubeconfig, context }: ConnectOptions): Pro
     return { server, authorize: () => Promise.resolve() };
   }
   config.clusters = [applyEnvironment(cluster)];
+  const proxy = URL.parse(config.getCurrentCluster()?.proxyUrl ?? "") ?? undefined;
+  const isTunnelable = server.startsWith("https:") && !proxy?.protocol.startsWith("socks");
 
   // The library would hide a credential plugin's request to log in, and run the plugin for every request.
   config.users = config.users.map((user) => ({ ...user, exec: undefined }));
@@ -106,18 +108,12 @@ export async function loadEndpoint({ kubeconfig, context }: ConnectOptions): Pro
 
     // Like kubectl, trust the cluster's CA even if it is an intermediate.
     request.allowPartialTrustChain = true;
-    await (clientKeyData ? await copyKubeconfig(config) : config).applyToHTTPSOptions(request);
+    await config.applyToHTTPSOptions(request);
+
+    // The library's agent keeps the first client certificate, and its tunnels can fail with "socket hang up".
+    if (isTunnelable) request.agent = new TunnelingAgent(() => proxy);
   };
   return { server, authorize };
-}
-
-/** A KubeConfig reuses its first agent, and with it the client certificate, even after a plugin has issued another. */
-async function copyKubeconfig(config: KubeConfig): Promise<KubeConfig> {
-  const { KubeConfig } = await import("@kubernetes/client-node");
-
-  const copy = new KubeConfig();
-  copy.loadFromOptions(config);
-  return copy;
 }
 
 /** @param kubeconfig the contents or the path of a kubeconfig. Defaults to the files that kubectl reads. */

@@ -39,13 +39,20 @@ export function getHttpsAgent(): https.Agent {
     const secureContext = tls.createSecureContext({ ca, allowPartialTrustChain: ca !== undefined });
     shared = {
       ca,
-      agent: new TunnelingAgent({ ...connectOptions, secureContext, keepAlive: true, timeout: maxIdleMs }),
+      agent: new TunnelingAgent(findProxy, { ...connectOptions, secureContext, keepAlive: true, timeout: maxIdleMs }),
     };
   }
   return shared.agent;
 }
 
-class TunnelingAgent extends https.Agent {
+export class TunnelingAgent extends https.Agent {
+  constructor(
+    private readonly selectProxy: (url: string) => URL | undefined,
+    options?: https.AgentOptions,
+  ) {
+    super(options);
+  }
+
   override createConnection(
     options: https.RequestOptions,
     callback: (error: Error | null, socket?: Duplex) => void,
@@ -54,7 +61,7 @@ class TunnelingAgent extends https.Agent {
     const target = `${isIPv6(host) ? `[${host}]` : host}:${port}`;
 
     // Go ignores ALL_PROXY, which is where a SOCKS proxy usually is.
-    const proxy = findProxy(`https://${target}`);
+    const proxy = this.selectProxy(`https://${target}`);
     if (proxy === undefined || proxy.protocol.startsWith("socks")) return super.createConnection(options);
 
     // The options keep their `host`, against which the certificate is checked.

@@ -26,7 +26,8 @@ describe("a client certificate from a credential plugin", () => {
 
       const request: RequestOptions = {};
       await authorize(request);
-      used.push((request.agent as Agent).options.cert);
+      // An agent's options override those of a request.
+      used.push({ ...request, ...(request.agent as Agent).options }.cert);
     }
 
     deepEqual(used, ["first", "second"]);

@@ -33,6 +33,14 @@ function formatCredentials(): string {
   return JSON.stringify({ Code: "Success", ...keys, CloudCredential: keys });
 }
 
+function formatKubeconfig(host: string): string {
+  return JSON.stringify({
+    clusters: [{ name: "test", cluster: { server: `https://${host}` } }],
+    users: [{ name: "test", user: { token: "token" } }],
+    contexts: [{ name: "test", context: { cluster: "test", user: "test" } }],
+  });
+}
+
 describe("outgoing HTTPS requests", () => {
   const directory = useTempDir();
   const proxy = useProxy(["forge.localhost", "backups.oss-cn-hangzhou.aliyuncs.com"], ({ url }, response) => {
@@ -77,11 +85,7 @@ describe("outgoing HTTPS requests", () => {
     "a download of Consul": (host) => downloadFile(`https://${host}/consul.zip`, 10_000),
     "a forge": (host) => fetchJson(`https://${host}/`, { headers: {} }),
     Kubernetes: async (host) => {
-      const kubeconfig = JSON.stringify({
-        clusters: [{ name: "test", cluster: { server: `https://${host}` } }],
-        users: [{ name: "test", user: { token: "token" } }],
-        contexts: [{ name: "test", context: { cluster: "test", user: "test" } }],
-      });
+      const kubeconfig = formatKubeconfig(host);
       return (await connectToApi({ kubeconfig, context: "test" }))("GET", "/version");
     },
   };
@@ -108,6 +112,7 @@ describe("outgoing HTTPS requests", () => {
   }
 
   it("succeed through a proxy if the server's handshake arrives before the request has its socket", async () => {
+    const kubeconfig = formatKubeconfig(getHost());
     const script = `
       const { prototype } = http.ClientRequest;
       const { onSocket } = prototype;
@@ -116,13 +121,19 @@ describe("outgoing HTTPS requests", () => {
         Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300);
       };
       const request = { url: "https://${getHost()}/", method: "GET", headers: {} };
-      require("./lib/util/http").sendRequest(request).then(({ statusCode }) => console.log(statusCode));`;
+      require("./lib/util/http").sendRequest(request).then(async ({ statusCode }) => {
+        const api = await require("./lib/kubernetes/api").connectToApi(${JSON.stringify({ kubeconfig, context: "test" })});
+        console.log(statusCode, JSON.parse((await api("GET", "/version")).body).Code);
+      });`;
 
     // In this process, the server could not respond while the client waits.
     const args = ["--require", "./lib/typescript-loader.js", "--eval", script];
     const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: programDir });
 
-    deepEqual({ stdout, tunnels: proxy.tunnels }, { stdout: "200\n", tunnels: [{ target: getHost() }] });
+    deepEqual(
+      { stdout, tunnels: proxy.tunnels },
+      { stdout: "200 Success\n", tunnels: [{ target: getHost() }, { target: getHost() }] },
+    );
   });
 
   describe("to a host with an IPv4 and an unreachable IPv6 address", () => {
