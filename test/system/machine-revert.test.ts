@@ -2,11 +2,12 @@ import { deepEqual, match } from "assert/strict";
 import { requirePulumi } from "../support/engine/project";
 import { useCleanups } from "../support/runner/cleanup";
 import { testedVersion } from "../support/runner/consul-binary";
-import { describeInFullRun } from "../support/runner/scope";
+import { describeBeforeRelease } from "../support/runner/scope";
 import { createEcsStack, EcsStack } from "../support/system/ecs-stack";
 import { requireMachines } from "../support/system/machines-available";
 import { assertSettled, editSettings, listMachines } from "../support/system/stack-changes";
 import { pickNewerVersion } from "../support/system/versions";
+import { defineChangeWalk } from "./machine-revert/change-walk";
 
 describe("a change that crashes Consul, on instances in prod", function () {
   this.timeout("20m").bail(true);
@@ -52,9 +53,11 @@ describe("a change that crashes Consul, on instances in prod", function () {
     await assertSettled(stack);
     deepEqual(await readPids(), pids);
   });
+
+  describeBeforeRelease("and every other kind of change", () => defineChangeWalk(() => stack));
 });
 
-describeInFullRun("a first deployment whose Consul version has no download", function () {
+describeBeforeRelease("a first deployment whose Consul version has no download", function () {
   this.timeout("20m");
   const defer = useCleanups();
 

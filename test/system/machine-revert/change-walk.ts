@@ -1,18 +1,16 @@
 // The rows of the table in docs/operations/change-and-upgrade.md, with the real engine, booted servers and the
-// protection of prod. Each test can run by itself. Agents and monitoring need Kubernetes nodes
+// protection of prod. No test depends on another. Agents and monitoring need Kubernetes nodes
 // (e2e/first-deployment). The other steps of a migration need legacy servers (local/migration). Growing a mounted
 // file system needs CAP_SYS_RESOURCE (system/disk) or a guest with its own kernel (system/virtual-machine).
 import { deepEqual, equal, match, notEqual } from "assert/strict";
 import { readFileSync, writeFileSync } from "fs";
-import { serverPlacements } from "../support/e2e/cluster";
-import { setDaysLeft } from "../support/engine/certificates";
-import { requirePulumi } from "../support/engine/project";
-import { failNextCall, updateRegion } from "../support/engine/region";
-import { useCleanups } from "../support/runner/cleanup";
-import { resolveTestedConsul, testedVersion } from "../support/runner/consul-binary";
-import { createEcsStack, EcsStack } from "../support/system/ecs-stack";
-import { requireMachines } from "../support/system/machines-available";
-import { withManagementToken } from "../support/system/prod-servers";
+import { serverPlacements } from "../../support/e2e/cluster";
+import { setDaysLeft } from "../../support/engine/certificates";
+import { failNextCall, updateRegion } from "../../support/engine/region";
+import { resolveTestedConsul, testedVersion } from "../../support/runner/consul-binary";
+import { isWeeklyRun, itWeekly } from "../../support/runner/scope";
+import { EcsStack } from "../../support/system/ecs-stack";
+import { withManagementToken } from "../../support/system/prod-servers";
 import {
   applySettings,
   assertOnAll,
@@ -21,8 +19,8 @@ import {
   editSettings,
   Effect,
   listMachines,
-} from "../support/system/stack-changes";
-import { patchVersion, pickNewerVersion } from "../support/system/versions";
+} from "../../support/system/stack-changes";
+import { patchVersion, pickNewerVersion } from "../../support/system/versions";
 
 const newImage = "debian_13_x64_20G_alibase_20261115.vhd";
 const newAddresses = serverPlacements.map(({ address }) => address.replace(/\d+$/, "77"));
@@ -79,6 +77,17 @@ const revertibleChanges: Readonly<Record<string, readonly [Effect, Change]>> = {
   ],
 };
 
+function mergeChanges(effect: Effect): readonly [Effect, Change] {
+  const changes = Object.values(revertibleChanges).filter(([candidate]) => candidate === effect);
+  return [effect, Object.fromEntries(changes.flatMap(([, change]) => Object.entries(change)))];
+}
+
+/** The walk of the release tier. system/machine-changes restarts Consul. */
+const mergedChanges = {
+  "every change that keeps Consul running, at once": mergeChanges("keeps running"),
+  "every change that needs a boot, at once": mergeChanges("boots"),
+};
+
 /** None of these restarts a server. Each element is one update. */
 const finalChanges: Readonly<Record<string, readonly Change[]>> = {
   "larger disks and a subscription": [
@@ -92,9 +101,8 @@ const finalChanges: Readonly<Record<string, readonly Change[]>> = {
   ],
 };
 
-describe("every kind of change, on instances in prod", function () {
-  this.timeout("30m").bail(true);
-  const defer = useCleanups();
+/** @param getStack returns a deployed stack */
+export function defineChangeWalk(getStack: () => EcsStack): void {
   let stack: EcsStack;
 
   const up = (): Promise<string> => stack.project.expectSuccess(stack.project.up);
@@ -102,14 +110,10 @@ describe("every kind of change, on instances in prod", function () {
   const setUnavailable = (...values: string[]): void =>
     void updateRegion(stack.project.regionFile, (region) => (region.unavailable = values));
 
-  before(async function () {
-    await requirePulumi(this);
-    await requireMachines(this);
-
-    stack = await createEcsStack(defer);
+  before(async () => {
+    stack = getStack();
     // In prod, a revert must not remove the whole list.
     editSettings(stack, { apps: [], springDiscovery: "none" });
-    await up();
     await stack.getMachine("consul-1").run(`${withManagementToken} consul kv put walk/key value`);
   });
 
@@ -132,7 +136,7 @@ describe("every kind of change, on instances in prod", function () {
       setUnavailable();
     });
 
-    it("after an instance type that is out of stock", async () => {
+    itWeekly("after an instance type that is out of stock", async () => {
       setUnavailable("ecs.g7.xlarge");
       const revert = editSettings(stack, { "servers.instanceType": "ecs.g7.xlarge" });
       match(await failUp(), /NoStock/);
@@ -142,7 +146,7 @@ describe("every kind of change, on instances in prod", function () {
       setUnavailable();
     });
 
-    it("after an image on which Consul cannot run", async () => {
+    itWeekly("after an image on which Consul cannot run", async () => {
       const { imageAdditions } = stack.network.sandbox;
       const dropIn = "/etc/systemd/system/consul.service.d/image.conf";
       imageAdditions.set(dropIn, "[Service]\nInaccessiblePaths=/etc/consul.d/ca.pem\n");
@@ -187,7 +191,7 @@ describe("every kind of change, on instances in prod", function () {
       await up();
     });
 
-    it("after a change without an effect on Consul", async () => {
+    itWeekly("after a change without an effect on Consul", async () => {
       failNextCall(stack.project.regionFile, "AddTags", "Throttling");
       const revert = editSettings(stack, { "servers.tags.team": "platform" });
       match(await failUp(), /Throttling/);
@@ -197,7 +201,7 @@ describe("every kind of change, on instances in prod", function () {
     });
   });
 
-  it("repairs a later server that a change has crashed, before it reverts the first", async () => {
+  itWeekly("repairs a later server that a change has crashed, before it reverts the first", async () => {
     const logDir = "/opt/consul/logs";
     await stack.getMachine("consul-1").run(`install -d -o consul ${logDir}`);
     const revert = editSettings(stack, { "servers.extraConfig.log_file": `${logDir}/consul.log` });
@@ -207,7 +211,7 @@ describe("every kind of change, on instances in prod", function () {
     deepEqual(await applySettings(stack), ["restarts Consul", "restarts Consul", "keeps running"]);
   });
 
-  for (const [name, [effect, change]] of Object.entries(revertibleChanges)) {
+  for (const [name, [effect, change]] of Object.entries(isWeeklyRun ? revertibleChanges : mergedChanges)) {
     it(`applies and reverts ${name}`, async () => {
       const revert = editSettings(stack, change);
       assertOnAll(await applySettings(stack), effect);
@@ -218,7 +222,7 @@ describe("every kind of change, on instances in prod", function () {
     });
   }
 
-  it("reverts the first step of a rotation of the gossip key and the CA", async () => {
+  itWeekly("reverts the first step of a rotation of the gossip key and the CA", async () => {
     const revert = editSettings(stack, { "gossip.alsoAccepted": [9], "certificates.caAlsoTrusted": [9] });
     assertOnAll(await applySettings(stack), "keeps running");
 
@@ -226,7 +230,7 @@ describe("every kind of change, on instances in prod", function () {
     assertOnAll(await applySettings(stack), "keeps running");
   });
 
-  it("renews the server certificates", async () => {
+  itWeekly("renews the server certificates", async () => {
     const readCertificate = () => stack.getMachine("consul-3").run("cat /etc/consul.d/server.pem");
     const certificate = await readCertificate();
     await setDaysLeft(stack.project, /-consul-\d-cert$/, 10);
@@ -236,7 +240,7 @@ describe("every kind of change, on instances in prod", function () {
   });
 
   for (const [name, changes] of Object.entries(finalChanges)) {
-    it(`applies ${name}`, async () => {
+    itWeekly(`applies ${name}`, async () => {
       for (const change of changes) {
         editSettings(stack, change);
         assertOnAll(await applySettings(stack), "keeps running");
@@ -244,7 +248,7 @@ describe("every kind of change, on instances in prod", function () {
     });
   }
 
-  it("applies a new Consul version, and rejects its revert even without a preview", async () => {
+  itWeekly("applies a new Consul version, and rejects its revert even without a preview", async () => {
     const version = pickNewerVersion(testedVersion);
     const binary = patchVersion(readFileSync(await resolveTestedConsul()), testedVersion, version);
     const revert = editSettings(stack, { version, downloadSha256: stack.network.mirror.publish(version, binary) });
@@ -257,4 +261,4 @@ describe("every kind of change, on instances in prod", function () {
     match(await failUp(), /cannot downgrade Consul/);
     writeFileSync(stack.project.stackFile, upgraded);
   });
-});
+}
