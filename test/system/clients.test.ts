@@ -18,6 +18,7 @@ import { LoadGenerator } from "../support/harness/load";
 import { useCluster } from "../support/local/cluster";
 import { startCoreDns } from "../support/local/coredns";
 import { useCleanups } from "../support/runner/cleanup";
+import { isWeeklyRun, itWeekly } from "../support/runner/scope";
 import { createTempDir } from "../support/runner/temp-dir";
 import { buildExampleOrSkip, findToolOrSkip, skipFor } from "../support/runner/tools";
 import { installHaproxy } from "../support/system/debian-packages";
@@ -254,7 +255,7 @@ describe("the clients of docs/reference/clients.md, with the settings of their r
       await assertNoCallFails(outage, (client) => !usesDns(client));
     });
 
-    it("fail no call in a rolling update after the outage", async () => {
+    itWeekly("fail no call in a rolling update after the outage", async () => {
       await waitForCurrentPods();
       await assertNoCallFails(rollOut);
     });
@@ -337,11 +338,12 @@ describe("the clients of docs/reference/clients.md, with the settings of their r
       });
     });
 
-    it("keeps its one primary through ten outages of all servers", async () => {
+    it("keeps its one primary through outages of all servers", async () => {
       const roles = await readRoles();
 
       // Shorter and longer than its `retry_timeout` of 10 s and its `ttl` of 30 s.
-      for (const seconds of [35, 2, 12, 5, 22, 8, 45, 15, 3, 31]) {
+      const outages = isWeeklyRun ? [35, 2, 12, 5, 22, 8, 45, 15, 3, 31] : [35, 2];
+      for (const seconds of outages) {
         await testbed.interruptServers(() => sleep(seconds * 1000));
         const nextRound = Date.now() / 1000 + 10;
         await eventually("Patroni has not reached Consul again", async () =>

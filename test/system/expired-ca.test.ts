@@ -5,6 +5,7 @@ import { serverPlacements } from "../support/e2e/cluster";
 import { expireCa } from "../support/engine/certificates";
 import { requirePulumi } from "../support/engine/project";
 import { useCleanups } from "../support/runner/cleanup";
+import { itWeekly } from "../support/runner/scope";
 import { deployEcsStack, EcsStack } from "../support/system/ecs-stack";
 import { Machine } from "../support/system/machine";
 import { requireMachines } from "../support/system/machines-available";
@@ -41,6 +42,7 @@ describe("the runbook for an expired CA, as printed, on instances in prod", func
     for (const machine of machines) {
       await machine.run("cd /etc/consul.d && openssl verify -CAfile ca.pem server.pem");
       equal(await machine.run("grep -c BEGIN /etc/consul.d/ca.pem"), "1\n");
+      equal(await machine.run("stat -c '%a %U:%G' /etc/consul.d/server-key.pem"), "640 root:consul\n");
     }
   }
 
@@ -52,7 +54,7 @@ describe("the runbook for an expired CA, as printed, on instances in prod", func
     machines = serverPlacements.map(({ name }) => stack.getMachine(name));
   });
 
-  it("renews and rotates it without a restart", async () => {
+  itWeekly("renews and rotates it without a restart", async () => {
     await expireCa(stack.project);
     const pids = await readPids();
 

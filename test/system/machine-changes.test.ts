@@ -9,7 +9,7 @@ import { parseLabeledLines } from "../../lib/consul/acl/without-token";
 import { resolveTestedConsul, testedVersion } from "../support/runner/consul-binary";
 import { eventually } from "../support/harness/health";
 import { editConfigBlock } from "../support/program/edit";
-import { isFullRun, itInFullRun } from "../support/runner/scope";
+import { isWeeklyRun, itBeforeRelease, itWeekly } from "../support/runner/scope";
 import { createNetwork, Disk, Machine, Network } from "../support/system/machine";
 import { MachineCloud } from "../support/system/machine-cloud";
 import { mirrorAddress } from "../support/system/machine-services";
@@ -124,9 +124,9 @@ describe("in-place updates of running servers", function () {
     return (Date.now() - startedAt) / 1000;
   }
 
-  /** In the full run, prints the availability that a client sees during `action`. It depends on the host's speed. */
+  /** In the weekly run, prints the availability that a client sees during `action`. It depends on the host's speed. */
   async function measureAvailability(action: () => Promise<number>): Promise<void> {
-    if (!isFullRun) {
+    if (!isWeeklyRun) {
       await action();
       return;
     }
@@ -318,36 +318,39 @@ describe("in-place updates of running servers", function () {
     await server1.waitUntil("systemctl is-active consul-acl && systemctl is-active consul-grow.timer");
   });
 
-  itInFullRun("lists 1,500 services without a token, although Cloud Assistant would truncate the list", async () => {
-    const names = Array.from({ length: 1500 }, (_, i) => `billing-reconciliation-worker-${i}`);
-    const transact = (operations: readonly object[]) =>
-      server1.run(`${curlWithToken} -X PUT -d @- http://127.0.0.1:8500/v1/txn`, {
-        input: JSON.stringify(operations),
+  itBeforeRelease(
+    "lists 1,500 services without a token, although Cloud Assistant would truncate the list",
+    async () => {
+      const names = Array.from({ length: 1500 }, (_, i) => `billing-reconciliation-worker-${i}`);
+      const transact = (operations: readonly object[]) =>
+        server1.run(`${curlWithToken} -X PUT -d @- http://127.0.0.1:8500/v1/txn`, {
+          input: JSON.stringify(operations),
+        });
+      const Node = { Node: "legacy", Address: "10.0.0.9" };
+      // The audit skips nodes without an agent, which it recognizes by this check.
+      const Check = { Node: Node.Node, CheckID: "serfHealth", Name: "Serf Health Status", Status: "passing" };
+
+      // Once a minute, the leader deletes nodes that have this check but are not members. The test then starts over.
+      const result = await eventually("the leader keeps deleting the node", async () => {
+        await transact([{ Node: { Verb: "set", Node } }]);
+        for (const batch of chunk(names, 64)) {
+          await transact(
+            batch.map((ID) => ({ Service: { Verb: "set", Node: Node.Node, Service: { ID, Service: ID } } })),
+          );
+        }
+        await transact([{ Check: { Verb: "set", Check } }]);
+
+        const results = await cloud.run(["i-consul-1"], [{ script: "remote/consul/without-token.sh", args: [] }]);
+        await transact([{ Node: { Verb: "get", Node } }, { Node: { Verb: "delete", Node } }]);
+        return results.get("i-consul-1");
       });
-    const Node = { Node: "legacy", Address: "10.0.0.9" };
-    // The audit skips nodes without an agent, which it recognizes by this check.
-    const Check = { Node: Node.Node, CheckID: "serfHealth", Name: "Serf Health Status", Status: "passing" };
 
-    // Once a minute, the leader deletes nodes that have this check but are not members. The test then starts over.
-    const result = await eventually("the leader keeps deleting the node", async () => {
-      await transact([{ Node: { Verb: "set", Node } }]);
-      for (const batch of chunk(names, 64)) {
-        await transact(
-          batch.map((ID) => ({ Service: { Verb: "set", Node: Node.Node, Service: { ID, Service: ID } } })),
-        );
-      }
-      await transact([{ Check: { Verb: "set", Check } }]);
+      ok(result && "output" in result, JSON.stringify(result));
+      deepEqual(parseLabeledLines("without-token", result.output).sort(), names.sort());
+    },
+  );
 
-      const results = await cloud.run(["i-consul-1"], [{ script: "remote/consul/without-token.sh", args: [] }]);
-      await transact([{ Node: { Verb: "get", Node } }, { Node: { Verb: "delete", Node } }]);
-      return results.get("i-consul-1");
-    });
-
-    ok(result && "output" in result, JSON.stringify(result));
-    deepEqual(parseLabeledLines("without-token", result.output).sort(), names.sort());
-  });
-
-  itInFullRun("applies extraConfig by a reload or a restart, and rejects invalid values", async () => {
+  itWeekly("applies extraConfig by a reload or a restart, and rejects invalid values", async () => {
     const withExtraConfig = (extraConfig: object) => {
       const config = getProdConfig();
       editConfigBlock(config, "servers", (servers) => Object.assign(servers, { extraConfig }));
@@ -379,7 +382,7 @@ describe("in-place updates of running servers", function () {
     await up({});
   });
 
-  itInFullRun("installs a new version next to the running one, and resumes after a mirror outage", async () => {
+  itBeforeRelease("installs a new version next to the running one, and resumes after a mirror outage", async () => {
     await network.mirror.setFault("unreachable");
     const desired = { "consul:version": newer };
     const pids = await readPids();
@@ -405,7 +408,7 @@ describe("in-place updates of running servers", function () {
 
   const upgraded = { "consul:version": newer };
 
-  itInFullRun("rejects an invalid configuration and keeps the previous one, even after a reboot", async () => {
+  itBeforeRelease("rejects an invalid configuration and keeps the previous one, even after a reboot", async () => {
     const pids = await readPids();
     // No setting can produce this, but a bug in a release of this program could.
     const servers = await renderServers({ ...upgraded, "consul:logLevel": "warn" });
@@ -427,7 +430,7 @@ describe("in-place updates of running servers", function () {
     await up(upgraded);
   });
 
-  itInFullRun("enables and disables snapshots without a restart, and removes their files", async () => {
+  itWeekly("enables and disables snapshots without a restart, and removes their files", async () => {
     const pids = await readPids();
 
     await up({ ...upgraded, "consul:backups": '{"everyHours":6}' });
@@ -442,7 +445,7 @@ describe("in-place updates of running servers", function () {
     deepEqual(await readPids(), pids);
   });
 
-  itInFullRun("keeps an applied change after a reboot, so the next `up` changes nothing", async () => {
+  itWeekly("keeps an applied change after a reboot, so the next `up` changes nothing", async () => {
     await up({ ...upgraded, "consul:logLevel": "warn" });
     await server1.shutdown();
     await server1.boot();
@@ -459,7 +462,8 @@ describe("in-place updates of running servers", function () {
   const moments = ["before store", "after store", "after upload.sh", "after apply.sh"] as const;
   for (const moment of moments) {
     for (const rebooted of [false, true]) {
-      itInFullRun(`resumes an \`up\` that was killed ${moment}${rebooted ? ", after a reboot" : ""}`, async () => {
+      const defineTest = moment === "after upload.sh" && !rebooted ? itBeforeRelease : itWeekly;
+      defineTest(`resumes an \`up\` that was killed ${moment}${rebooted ? ", after a reboot" : ""}`, async () => {
         const [when, call] = moment.split(" ") as ["before" | "after", string];
         const desired = { ...upgraded, "consul:logLevel": rebooted ? "warn" : "debug" };
         await up({ ...upgraded, "consul:logLevel": "info" });
@@ -490,7 +494,7 @@ describe("in-place updates of running servers", function () {
     }
   }
 
-  itInFullRun("uploads the user data again if the instance reboots before it is applied", async () => {
+  itBeforeRelease("uploads the user data again if the instance reboots before it is applied", async () => {
     cloud.onCall = async (call, when) => {
       if (call !== "upload.sh i-consul-2" || when !== "after") return;
       cloud.onCall = () => undefined;
@@ -505,7 +509,7 @@ describe("in-place updates of running servers", function () {
     for (const machine of machines) equal(await readLogLevel(machine), "error");
   });
 
-  itInFullRun("corrects drift on a server at the next `up`", async () => {
+  itBeforeRelease("corrects drift on a server at the next `up`", async () => {
     // The instance tags do not show this drift.
     await server2.run('sed -i \'s/"error"/"trace"/\' /etc/consul.d/consul.json && rm /run/consul.runs');
 

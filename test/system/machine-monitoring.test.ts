@@ -3,6 +3,7 @@ import { BootedServers } from "../support/system/booted-servers";
 import { listenIn, mirrorAddress } from "../support/system/machine-services";
 import { requireMachines } from "../support/system/machines-available";
 import { signingSecret, WebhookReceiver } from "../support/fakes/webhook-receiver";
+import { describeWeekly } from "../support/runner/scope";
 import { defineAlertTests } from "./machine-monitoring/alerts";
 import { defineCertificateTests } from "./machine-monitoring/certificates";
 import { defineCommandTests } from "./machine-monitoring/commands";
@@ -36,5 +37,5 @@ describe("noticing and diagnosing faults on machines", function () {
 
   describe("alerts", () => defineAlertTests(servers, receiver));
   describe("status, debug, exec and logs", () => defineCommandTests(servers));
-  describe("expired server certificates", () => defineCertificateTests(servers));
+  describeWeekly("expired server certificates", () => defineCertificateTests(servers));
 });

@@ -10,7 +10,7 @@ import { WebhookReceiver } from "../support/fakes/webhook-receiver";
 import { eventually } from "../support/harness/health";
 import { editConfigBlock } from "../support/program/edit";
 import { useCleanups } from "../support/runner/cleanup";
-import { itInFullRun } from "../support/runner/scope";
+import { itBeforeRelease, itWeekly } from "../support/runner/scope";
 import { useTempDir } from "../support/runner/temp-dir";
 import { BootedServers } from "../support/system/booted-servers";
 import { addImageProxy } from "../support/system/image-proxy";
@@ -107,7 +107,7 @@ describe("the programs that user data leaves out, on an image with a proxy", fun
     await expectTestAlert(machine);
   });
 
-  itInFullRun("names and repairs a program that was deleted, and one that was damaged", async () => {
+  itBeforeRelease("names and repairs a program that was deleted, and one that was damaged", async () => {
     const [, second, third] = servers.machines;
     await second.run("rm -r /usr/local/lib/consul/alerts.py /var/lib/consul-programs");
     await third.run("truncate -s 100 /usr/local/lib/consul/alerts.py /var/lib/consul-programs/*");
@@ -119,7 +119,7 @@ describe("the programs that user data leaves out, on an image with a proxy", fun
     for (const machine of [second, third]) await expectTestAlert(machine);
   });
 
-  itInFullRun("sends it to a server that replaces a lost one", async () => {
+  itWeekly("sends it to a server that replaces a lost one", async () => {
     const [peer, , machine] = servers.machines;
     await machine.powerOff();
     await peer.waitUntil(`${withManagementToken} consul members -status=failed | grep ${machine.name}`, 180);
@@ -137,7 +137,7 @@ describe("the programs that user data leaves out, on an image with a proxy", fun
     await expectTestAlert(machine);
   });
 
-  itInFullRun("starts a voter without the watchdog if user data is nearly full, and sends that later", async () => {
+  itBeforeRelease("starts a voter without the watchdog if user data is nearly full, and sends that later", async () => {
     const [machine] = servers.machines;
     editConfigBlock(servers.config, "servers", (block) => (block.extraConfig = createLongExtraConfig()));
     await servers.up();

@@ -7,7 +7,7 @@ import { supportsConfigKey } from "../../lib/consul/config/versioned-keys";
 import { resolveTestedConsul, testedVersion } from "../support/runner/consul-binary";
 import { eventually } from "../support/harness/health";
 import { findCommand, toScript } from "../support/docs/runbook";
-import { itInFullRun } from "../support/runner/scope";
+import { itWeekly } from "../support/runner/scope";
 import { createNetwork, Disk, findOrphanedResources, Machine, Network } from "../support/system/machine";
 import { mirrorAddress } from "../support/system/machine-services";
 import { requireMachines } from "../support/system/machines-available";
@@ -399,8 +399,8 @@ describe("servers booted from the program's user data", function () {
     assert.equal(await getKey(server3, "first"), "first\n");
   });
 
-  // In CI, the next three tests reboot servers, and check their node IDs and data.
-  itInFullRun("rejoins after a reboot with the same node ID and data", async () => {
+  // The next three tests reboot servers, and check their node IDs and data.
+  itWeekly("rejoins after a reboot with the same node ID and data", async () => {
     const id = await readNodeId(server3);
     const peers = await server1.run(
       `${withManagementToken} consul operator raft list-peers | awk '{ print $1, $2, $3 }' | sort`,
@@ -534,36 +534,32 @@ describe("servers booted from the program's user data", function () {
       /checksum mismatch for http:\S+\.zip: got [0-9a-f]{64}, expected [0-9a-f]{64}; not installed/,
     ));
 
-  itInFullRun("reports an unreachable mirror, and recovers at the next boot", () =>
+  itWeekly("reports an unreachable mirror, and recovers at the next boot", () =>
     assertRecoversFromMirrorFault(
       () => network.mirror.setFault("unreachable"),
       new RegExp(`cannot fetch http://${mirrorAddress}/\\S+\\.zip .*consul:downloadMirror`),
     ),
   );
 
-  itInFullRun(
-    "applies a corrected mirror without a reboot or the quorum gate if Consul was never installed",
-    async () => {
-      const userData = servers[2]?.userData ?? assert.fail("there is no third server");
-      const id = await readNodeId(server3);
-      await server3.shutdown();
-      await server3.replaceSystemDisk();
-      server3.setUserData(userData.replaceAll(`${mirrorAddress}/consul`, `${mirrorAddress}/nowhere`));
-      await server3.boot({ wait: false });
-      await server3.waitUntil("journalctl --boot --unit=consul.service | grep -E 'cannot fetch'", 120);
+  it("applies a corrected mirror without a reboot or the quorum gate if Consul was never installed", async () => {
+    const userData = servers[2]?.userData ?? assert.fail("there is no third server");
+    const id = await readNodeId(server3);
+    await server3.shutdown();
+    await server3.replaceSystemDisk();
+    server3.setUserData(userData.replaceAll(`${mirrorAddress}/consul`, `${mirrorAddress}/nowhere`));
+    await server3.boot({ wait: false });
+    await server3.waitUntil("journalctl --boot --unit=consul.service | grep -E 'cannot fetch'", 120);
 
-      const readBootId = () =>
-        server3.run("cat /proc/sys/kernel/random/boot_id /proc/1/stat | awk '{ print $1, $22 }'");
-      const bootId = await readBootId();
+    const readBootId = () => server3.run("cat /proc/sys/kernel/random/boot_id /proc/1/stat | awk '{ print $1, $22 }'");
+    const bootId = await readBootId();
 
-      server3.setUserData(userData);
-      assert.deepEqual(await applyOnMachine(server3, userData, "reload"), { output: "restarted\n" });
+    server3.setUserData(userData);
+    assert.deepEqual(await applyOnMachine(server3, userData, "reload"), { output: "restarted\n" });
 
-      await waitUntilHealthy(server3);
-      assert.equal(await readBootId(), bootId);
-      assert.equal(await readNodeId(server3), id);
-    },
-  );
+    await waitUntilHealthy(server3);
+    assert.equal(await readBootId(), bootId);
+    assert.equal(await readNodeId(server3), id);
+  });
 
   /** Boots the third machine from a new system disk with a faulty mirror, then reboots it with a working one. */
   async function assertRecoversFromMirrorFault(injectFault: () => Promise<void>, expectedError: RegExp): Promise<void> {
@@ -584,7 +580,7 @@ describe("servers booted from the program's user data", function () {
     assert.equal(await readNodeId(server3), id);
   }
 
-  itInFullRun("reports and waits for a missing disk, and recovers at the next boot", async () => {
+  itWeekly("reports and waits for a missing disk, and recovers at the next boot", async () => {
     const [, , disk] = disks as [Disk, Disk, Disk];
     const id = await readNodeId(server3);
     await server3.shutdown();
@@ -623,7 +619,7 @@ describe("servers booted from the program's user data", function () {
     await waitUntilHealthy(server3);
   });
 
-  itInFullRun("works on cloud-init 22.4.2 (Debian 12), which needs optional metadata tokens", async () => {
+  itWeekly("works on cloud-init 22.4.2 (Debian 12), which needs optional metadata tokens", async () => {
     const id = await readNodeId(server3);
     await updateUserData({ "consul:version": newer }, { metadataTokens: "optional" });
     await server3.shutdown();

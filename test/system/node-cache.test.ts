@@ -6,7 +6,6 @@ import { gunzipSync } from "zlib";
 import { ports } from "../../lib/consul/config/node-config";
 import { cachePort } from "../../lib/node-cache/config";
 import { eventually, listNodeNames } from "../support/harness/health";
-import { itInFullRun } from "../support/runner/scope";
 import { compareWithAgent } from "../support/system/cache-differential";
 import { requireMachines } from "../support/system/machines-available";
 import { callCache, Reply, RunningCache, startCache } from "../support/system/node-cache";
@@ -267,7 +266,7 @@ describe("the node-local cache, in front of Consul", function () {
     assert.equal(String((await readCurrent(`${path}?raw`)).body), "first");
   });
 
-  itInFullRun("never answers with the past while all servers replay their log", async () => {
+  it("never answers with the past while all servers replay their log", async () => {
     const api = cluster.api("server-1");
     for (let batch = 0; batch < 100; batch++) {
       await Promise.all(Array.from({ length: 50 }, () => api.put("kv/config/counter", String(batch))));

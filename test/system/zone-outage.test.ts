@@ -12,6 +12,7 @@ import { Project, requirePulumi } from "../support/engine/project";
 import { readRegion, updateRegion } from "../support/engine/region";
 import { eventually } from "../support/harness/health";
 import { useCleanups } from "../support/runner/cleanup";
+import { isWeeklyRun } from "../support/runner/scope";
 import { requireMachines } from "../support/system/machines-available";
 import { checkThreeHealthyVoters } from "../support/system/prod-servers";
 import { assertNoWriteLost, startWriteLoad } from "../support/system/write-load";
@@ -53,7 +54,7 @@ describe("the runbook's zone outage, from the tarball and under write load", fun
     await servers.deploy(defer, "prod", installPackage);
   });
 
-  for (const { server, witness, from, to, address, returns } of moves) {
+  for (const { server, witness, from, to, address, returns } of isWeeklyRun ? moves : moves.slice(0, 1)) {
     it(`moves ${server}, whose old instance does no harm when it is ${returns}`, async () => {
       const { project, ecs, network, getServer } = servers;
       const consul = (args: string) => servers.consul(args, witness);

@@ -4,7 +4,7 @@ import { join } from "path";
 import { programDir } from "../../../cli/project/paths";
 import { AgentInstanceConfig, renderAgentUserData } from "../../../lib/instance/agent-user-data";
 import { checkOutOrSkip } from "../../support/engine/project";
-import { itInFullRun } from "../../support/runner/scope";
+import { itWeekly } from "../../support/runner/scope";
 import { useTempDir } from "../../support/runner/temp-dir";
 import { Machine } from "../../support/system/machine";
 import { withManagementToken } from "../../support/system/prod-servers";
@@ -187,17 +187,15 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
       );
     });
 
-    itInFullRun("leaves it running if the configuration is invalid", () =>
-      assertRejected(withConfig(agent, { extraConfig: { dns_config: { node_ttl: "30" } } }), /invalid.*node_ttl/),
-    );
+    it("leaves it running if the configuration is invalid", () =>
+      assertRejected(withConfig(agent, { extraConfig: { dns_config: { node_ttl: "30" } } }), /invalid.*node_ttl/));
 
-    itInFullRun("leaves it running if the servers are unreachable", () =>
-      assertRejected(withConfig(agent, { retryJoin: [vm.address] }), /most servers are unreachable/),
-    );
+    it("leaves it running if the servers are unreachable", () =>
+      assertRejected(withConfig(agent, { retryJoin: [vm.address] }), /most servers are unreachable/));
 
-    itInFullRun("brings it back if the new agent exits", assertRolledBack);
+    itWeekly("brings it back if the new agent exits", assertRolledBack);
 
-    itInFullRun("brings it back if a service depends on a default token that was set through the API", async () => {
+    it("brings it back if a service depends on a default token that was set through the API", async () => {
       const { token } = getTestbed();
       // The script rejects a default token in a file.
       const setToken = `curl -sSf -X PUT -H 'X-Consul-Token: ${token}' -d '{"Token":"${token}"}' ${api}/agent/token/default`;
@@ -253,7 +251,7 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
       await vm.waitUntil("getent ahostsv4 consul.service.consul");
     });
 
-    itInFullRun("is found by every lookup for five minutes after that", async function () {
+    itWeekly("is found by every lookup for five minutes after that", async function () {
       this.timeout("7m");
 
       await expectNoMissedLookup(getTestbed(), name);
@@ -267,7 +265,7 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
       ["has a script check", '{"check":{"name":"x","args":["true"],"interval":"9s"}}', "644", /has a script check/],
     ] as const;
     for (const [mistake, content, mode, message] of mistakes) {
-      itInFullRun(`does not restart the agent if a new file ${mistake}`, async () => {
+      it(`does not restart the agent if a new file ${mistake}`, async () => {
         await vm.run(`cat >/etc/consul.d/new.json; chmod ${mode} /etc/consul.d/new.json`, { input: content });
 
         await assertRejected(withConfig(agent, { logLevel: "warn" }), message).finally(() =>
@@ -276,7 +274,7 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
       });
     }
 
-    itInFullRun("rolls back an update at the boot after a power loss", async () => {
+    it("rolls back an update at the boot after a power loss", async () => {
       const before = await vm.run(describeFiles);
       await interrupt(getCrashingAgent(), "after restart", "STOP");
 
@@ -291,7 +289,8 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
       ["after restart", "error"],
     ] as const;
     for (const [moment, logLevel] of killedUpdates) {
-      itInFullRun(`completes an update that is run again right after it was killed: ${moment}`, async () => {
+      const defineTest = moment === "after restart" ? it : itWeekly;
+      defineTest(`completes an update that is run again right after it was killed: ${moment}`, async () => {
         const update = withConfig(agent, { logLevel });
         await interrupt(update, moment);
 
@@ -302,7 +301,7 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
       });
     }
 
-    itInFullRun("keeps the services after a reboot", async () => {
+    itWeekly("keeps the services after a reboot", async () => {
       await reboot(vm);
 
       deepEqual(await listServices(vm), services);
@@ -317,7 +316,7 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
       match(await vm.run("ps -o args= -C consul"), /^\/usr\/bin\/consul /);
     });
 
-    itInFullRun("takes it over at boot, also with another node name and our data directory", async () => {
+    it("takes it over at boot, also with another node name and our data directory", async () => {
       await vm.run(`systemctl stop consul && cd /opt/consul && mv services checks data/ &&
         sed -i 's|"/opt/consul"|"/opt/consul/data"\\nnode_name = "database"|' /etc/consul.d/consul.hcl`);
       vm.setUserData(renderAgentUserData(agent));
@@ -329,7 +328,7 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
       await vm.waitUntil(`curl -sSf ${api}/catalog/service/orders | grep database`);
     });
 
-    itInFullRun("uses the binary of an unused agent in a disk image, but not its node ID", async () => {
+    it("uses the binary of an unused agent in a disk image, but not its node ID", async () => {
       const imageId = "11111111-2222-3333-4444-555555555555";
       await vm.shutdown();
       await vm.replaceSystemDisk();
@@ -351,7 +350,7 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
     const oldName = "iZbp1db2qx7k2m9f0c3e5aZ";
     const newName = oldName.toLowerCase();
 
-    itInFullRun("keeps that name, and is found by every lookup after the changelog's command", async function () {
+    itWeekly("keeps that name, and is found by every lookup after the changelog's command", async function () {
       this.timeout("12m");
       const checkout = checkOutOrSkip(this, "c228c951", directory);
       symlinkSync(join(programDir, "node_modules"), join(checkout, "node_modules"));

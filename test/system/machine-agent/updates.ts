@@ -6,7 +6,7 @@ import { join } from "path";
 import { programDir } from "../../../cli/project/paths";
 import { AgentInstanceConfig, renderAgentUserData } from "../../../lib/instance/agent-user-data";
 import { checkOutOrSkip } from "../../support/engine/project";
-import { describeInFullRun, itInFullRun } from "../../support/runner/scope";
+import { describeWeekly } from "../../support/runner/scope";
 import { useTempDir } from "../../support/runner/temp-dir";
 import { Machine } from "../../support/system/machine";
 import { withManagementToken } from "../../support/system/prod-servers";
@@ -97,7 +97,7 @@ export function describeUpdates(getTestbed: () => AgentTestbed): void {
       match(await readLeaderAtStart(), /:8300/);
     });
 
-    itInFullRun("keeps the owner's files at boot", async () => {
+    it("keeps the owner's files at boot", async () => {
       const files = { "/etc/consul.d/notes.txt": "notes\n", [dnsDropIn]: "[Resolve]\n" };
       await writeFiles(vm, files);
 
@@ -117,7 +117,7 @@ export function describeUpdates(getTestbed: () => AgentTestbed): void {
       match(await readLeaderAtStart(), /:8300/);
     });
 
-    itInFullRun("sends no request to a system-wide proxy", async () => {
+    it("sends no request to a system-wide proxy", async () => {
       await applyUserData(vm, agent);
       await vm.run(
         "systemd-run --unit proxy -p RuntimeDirectory=proxy python3 -um http.server -d /run/proxy -b 127.0.0.1 3128",
@@ -133,7 +133,7 @@ export function describeUpdates(getTestbed: () => AgentTestbed): void {
       await vm.run("systemctl start consul-ready");
     });
 
-    itInFullRun("keeps running if it boots with user data whose Consul version cannot be downloaded", async () => {
+    it("keeps running if it boots with user data whose Consul version cannot be downloaded", async () => {
       vm.setUserData(renderAgentUserData({ ...agent, version: "1.14.10" }));
 
       await reboot(vm);
@@ -141,7 +141,7 @@ export function describeUpdates(getTestbed: () => AgentTestbed): void {
       await vm.waitUntil(`journalctl -b -t consul-agent | grep 'cannot fetch' && ${checkLeader}`);
     });
 
-    itInFullRun("applies changed user data, and finishes the boot although it finds no server", async () => {
+    it("applies changed user data, and finishes the boot although it finds no server", async () => {
       await writeFiles(vm, {
         "/etc/systemd/system/consul-ready.service.d/limit.conf": "[Service]\nEnvironment=CONSUL_READY_SECONDS=3\n",
       });
@@ -155,7 +155,7 @@ export function describeUpdates(getTestbed: () => AgentTestbed): void {
     });
   });
 
-  describeInFullRun("with the user data of 0.6.1", () => {
+  describeWeekly("with the user data of 0.6.1", () => {
     const directory = useTempDir();
     let vm: Machine;
 

@@ -2,6 +2,7 @@ import { deepEqual, equal, match } from "assert/strict";
 import type { Status } from "../../../cli/health/evaluate";
 import { ErrorResponse } from "../../support/alicloud/handler";
 import { killCliAt, startCli } from "../../support/local/local-project";
+import { itWeekly } from "../../support/runner/scope";
 import { checkThreeHealthyVoters } from "../../support/system/prod-servers";
 import { assertNoWriteLost, startWriteLoad } from "../../support/system/write-load";
 import { DeployedServers } from "./deployed-servers";
@@ -76,7 +77,7 @@ export function defineRebootTests(servers: DeployedServers): void {
     deepEqual((await readStatus()).toDo, []);
   });
 
-  it("resumes if it is killed after it has stopped Consul, and ECS never got the request", async () => {
+  itWeekly("resumes if it is killed after it has stopped Consul, and ECS never got the request", async () => {
     const command = startCli(servers.project, ...reboot, "consul-2");
     servers.onReboot = () => {
       process.kill(-(command.child.pid ?? NaN), "SIGKILL");

@@ -5,6 +5,7 @@ import { killCliAt } from "../../support/local/local-project";
 import { managementTokenFile } from "../../support/system/write-load";
 import { DeployedServers } from "./deployed-servers";
 import { readStoredOutput } from "../../support/engine/credentials";
+import { itWeekly } from "../../support/runner/scope";
 
 export function defineRotateTests(servers: DeployedServers): void {
   const { consul, getServer } = servers;
@@ -61,7 +62,7 @@ export function defineRotateTests(servers: DeployedServers): void {
       servers.project.editConfig((config) => (config["consul:gate"] = { skip: ["consul-3"] }));
     });
 
-    it("replaces the management token again", async () => {
+    itWeekly("replaces the management token again", async () => {
       const oldToken = await readToken();
 
       await runCli("rotate", "management-token", "--yes");
@@ -88,7 +89,7 @@ export function defineRotateTests(servers: DeployedServers): void {
       }
     });
 
-    it("replaces the agent token, after a kill", async () => {
+    itWeekly("replaces the agent token, after a kill", async () => {
       const oldToken = await readOutput("agentToken");
 
       await killRotation(/consul-1: Consul reloaded/, "agent-token");
@@ -97,7 +98,7 @@ export function defineRotateTests(servers: DeployedServers): void {
       await expectRejected(oldToken, /ACL not found/);
     });
 
-    it("replaces an application's token", async () => {
+    itWeekly("replaces an application's token", async () => {
       const { billing } = JSON.parse(await readOutput("appTokens")) as { billing: string };
 
       match(await runCli("rotate", "app-token", "billing", "--yes"), /Both tokens are valid now/);

@@ -3,6 +3,7 @@ import { probeQuorum, renderInstanceCommand } from "../../../lib/consul/commands
 import { eventually } from "../../support/harness/health";
 import { region } from "../../support/e2e/account";
 import { killCliAt, startCli } from "../../support/local/local-project";
+import { itWeekly } from "../../support/runner/scope";
 import { Machine } from "../../support/system/machine";
 import { checkThreeHealthyVoters } from "../../support/system/prod-servers";
 import { assertNoWriteLost } from "../../support/system/write-load";
@@ -66,7 +67,7 @@ export function defineServerTests(servers: DeployedServers): void {
     match(await consul("kv get -stale -keys load/", "consul-2"), /^load\//);
   });
 
-  it("moves a server into the zone of another", async () => {
+  itWeekly("moves a server into the zone of another", async () => {
     const address = "10.18.190.11";
     const [old, machine] = [getServer("consul-3"), await servers.network.createMachine({ name: "moved", address })];
 
@@ -91,7 +92,7 @@ export function defineServerTests(servers: DeployedServers): void {
     await servers.project.expectSuccess("pulumi preview --expect-no-changes --non-interactive");
   });
 
-  it("adds two servers, and removes them although one has failed and the command is killed", async () => {
+  itWeekly("adds two servers, and removes them although one has failed and the command is killed", async () => {
     servers.project.editConfig((config) => {
       const { nodes } = config["consul:servers"] as { nodes: object[] };
       for (const n of [4, 5]) nodes.push({ ...nodes[1], name: `consul-${n}`, address: `10.18.191.${10 + n}` });
@@ -113,7 +114,7 @@ export function defineServerTests(servers: DeployedServers): void {
     await assertNoWriteLost(getServer("consul-1"), consul);
   });
 
-  it("recovers from one server only once the others are declared lost", async () => {
+  itWeekly("recovers from one server only once the others are declared lost", async () => {
     await consul("kv put before recovery");
     await consul("kv get -stale before");
     for (const name of ["consul-2", "consul-3"]) await getServer(name).run("systemctl stop consul");

@@ -5,6 +5,7 @@ import { eventually } from "../../support/harness/health";
 import { BootedServers } from "../../support/system/booted-servers";
 import { withManagementToken } from "../../support/system/prod-servers";
 import { WebhookReceiver } from "../../support/fakes/webhook-receiver";
+import { itWeekly } from "../../support/runner/scope";
 
 /** The real timer, sandbox and thresholds, on the real clock. Starts right after the first boot, and turns alerts off. */
 export function defineAlertTests(servers: BootedServers, receiver: WebhookReceiver): void {
@@ -54,7 +55,7 @@ export function defineAlertTests(servers: BootedServers, receiver: WebhookReceiv
     receiver.failure = undefined;
   });
 
-  it("reports a lost server, a filling disk, an old snapshot and an expiring certificate once each", async () => {
+  itWeekly("reports a lost server, a filling disk, an old snapshot and an expiring certificate once each", async () => {
     await servers.runOnAll("systemctl stop consul-snapshot.timer");
     await recordSnapshot("3 hours ago");
     await servers.machines[2].run(`set -e; cd /etc/consul.d; cp server.pem /root
@@ -65,12 +66,12 @@ export function defineAlertTests(servers: BootedServers, receiver: WebhookReceiv
     await expectMessages(/consul-1 is down/, /disk of consul-3/, /snapshot is 3\.\d hours/, /CA of consul-3 expires/);
   });
 
-  it("reports lost quorum once", async () => {
+  itWeekly("reports lost quorum once", async () => {
     await servers.machines[1].run("systemctl stop consul");
     await expectMessages(/FIRING. consul-3 sees no leader, and reaches 1 of 3/);
   });
 
-  it("reports each recovery once, and has logged no secret", async () => {
+  itWeekly("reports each recovery once", async () => {
     await servers.machines[2].run("rm /opt/consul/filler; cat /root/server.pem >/etc/consul.d/server.pem");
     await servers.machines[1].run("systemctl start consul");
     await Promise.all([servers.machines[0].boot(), recordSnapshot("now")]);
@@ -78,8 +79,13 @@ export function defineAlertTests(servers: BootedServers, receiver: WebhookReceiv
     const subjects = ["consul-1 is healthy", "disk", "snapshot", "certificates", "leader"];
     await expectMessages(...subjects.map((subject) => new RegExp(`RESOLVED.*${subject}`)));
 
+    match(await servers.machines[2].run("journalctl -u consul-alerts"), /sent firing ConsulNoLeader/);
+  });
+
+  it("has logged no secret", async () => {
     const journals = (await servers.runOnAll("journalctl -u 'consul*'")).join();
-    match(journals, /sent firing ConsulNoLeader/);
+
+    match(journals, /consul-alerts/);
     doesNotMatch(journals, /access_token|SECexample/);
   });
 
