@@ -1,3 +1,4 @@
+import type { CoreV1Event } from "@kubernetes/client-node";
 import { deepEqual, doesNotMatch, equal, match, ok } from "assert/strict";
 import { execFile } from "child_process";
 import { readFileSync, symlinkSync, writeFileSync } from "fs";
@@ -13,10 +14,11 @@ import { Cluster, startCluster } from "../support/e2e/cluster";
 import { publishToMirrors } from "../support/e2e/mirrors";
 import { isPodReady } from "../support/e2e/kubectl";
 import { requireCluster } from "../support/e2e/prerequisites";
+import { combine, formatChanges, readSamples, summarize } from "../support/e2e/samples";
 import { createStacks, Stacks } from "../support/e2e/stacks";
 import { consulNamespace } from "../support/e2e/testbed";
 import { expectVerified } from "../support/e2e/verify";
-import { appNamespace, apps, createAppNamespace, deployStock } from "../support/e2e/workload";
+import { appNamespace, apps, createAppNamespace, deployWorkload, ordersConfig } from "../support/e2e/workload";
 import { checkOutOrSkip } from "../support/engine/project";
 import { readRegion } from "../support/engine/region";
 import { FakeBucket } from "../support/fakes/bucket";
@@ -46,6 +48,9 @@ describe(`the stack that \`init\` of ${previousRelease} writes, for a team that 
     return stdout;
   }
 
+  const runConsul = (args: string): Promise<string> =>
+    elementAt(stacks.region.machines).run(`CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token consul ${args}`);
+
   /** @returns the names of the application's pods, once Consul returns exactly those */
   function waitUntilDiscovered(): Promise<unknown[]> {
     const check = async () => {
@@ -69,11 +74,8 @@ describe(`the stack that \`init\` of ${previousRelease} writes, for a team that 
 
   /** Those of applications and add-ons, each with its owner's label. */
   async function listAccessorIds(): Promise<string[]> {
-    const command = "CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token consul acl token list -format=json";
-    const tokens = JSON.parse(await elementAt(stacks.region.machines, 0).run(command)) as Record<
-      "AccessorID" | "Description",
-      string
-    >[];
+    const json = await runConsul("acl token list -format=json");
+    const tokens = JSON.parse(json) as Record<"AccessorID" | "Description", string>[];
 
     return tokens
       .filter(({ Description }) => Description.includes("[consul-alicloud:apps:"))
@@ -85,7 +87,59 @@ describe(`the stack that \`init\` of ${previousRelease} writes, for a team that 
     resources: await readStatefulResources((args) => stacks.pulumi(args), stack),
     pods: await waitUntilDiscovered(),
     tokens: await listAccessorIds(),
+    serverStarts: await Promise.all(
+      stacks.region.machines.map((server) => server.run("systemctl show --value -p InvocationID consul")),
+    ),
   });
+
+  /** @returns how often the kubelet of each node has started an agent */
+  async function countAgentStarts(): Promise<number[]> {
+    const args = ["get", "events", "-n", consulNamespace, "--field-selector=reason=Started"];
+    const { items } = await cluster.kubectl.json<{ items: CoreV1Event[] }>(args);
+    const starts = items.filter(
+      ({ involvedObject: { name = "", fieldPath } }) =>
+        /^consul-agent-\w{5}$/.test(name) && fieldPath === "spec.containers{consul}",
+    );
+
+    return cluster.nodes.map(({ name }) =>
+      starts.filter(({ source }) => source?.host === name).reduce((sum, { count = 1 }) => sum + count, 0),
+    );
+  }
+
+  /** Waits until the probe on every node has called an instance and read its configuration, from now on. */
+  function waitForCalls(): Promise<void> {
+    const since = Date.now();
+    const check = (): void => {
+      for (const node of cluster.nodes) {
+        const latest = readSamples(node, since).slice(-4);
+        ok(
+          latest.length === 4 && latest.every(({ call, kv }) => !call.error && !kv.error),
+          formatChanges(latest).join(),
+        );
+      }
+    };
+    return eventually("the probes' calls fail", check, 300);
+  }
+
+  /** Runs `pulumi up`, which must fail no request of the probes, and restart no agent more than once. */
+  async function deployUnderLoad(): Promise<void> {
+    await waitForCalls();
+    const since = Date.now();
+    const startsBefore = await countAgentStarts();
+
+    await stacks.up(stack);
+    await waitForCalls();
+
+    const restarts = (await countAgentStarts()).map((count, i) => count - elementAt(startsBefore, i));
+    const probes = cluster.nodes.map((node) => readSamples(node, since));
+    const { samples, failedCalls, failedHttp, failedKv } = combine(probes.map(summarize));
+    console.log(`      ${failedCalls} of ${samples} calls failed; restarts of each agent: ${restarts.join(", ")}`);
+
+    const timeline = probes.flatMap(formatChanges).join("\n");
+    deepEqual({ failedCalls, failedHttp, failedKv }, { failedCalls: 0, failedHttp: 0, failedKv: 0 }, timeline);
+    ok(Math.min(...startsBefore) > 0, "the events do not show the agents' starts");
+    ok(Math.max(...restarts) <= 1);
+  }
 
   async function expectSnapshotAndAlert(): Promise<void> {
     snapshots.objects.clear();
@@ -142,7 +196,8 @@ describe(`the stack that \`init\` of ${previousRelease} writes, for a team that 
     await createAppNamespace(cluster.kubectl);
     await stacks.up(stack);
 
-    await deployStock(cluster.kubectl, {
+    await runConsul(`kv put ${ordersConfig.key} '${ordersConfig.value}'`);
+    await deployWorkload(cluster.kubectl, {
       cache: {},
       springDiscovery: "heartbeat",
       controller: buildControllerFields(10),
@@ -150,12 +205,12 @@ describe(`the stack that \`init\` of ${previousRelease} writes, for a team that 
     await waitUntilDiscovered();
   });
 
-  it("upgrades a refreshed state with nothing stateful replaced, and keeps the application's pods", async () => {
+  it("upgrades a refreshed state with nothing stateful replaced, no server restarted and no call failed", async () => {
     await stacks.pulumi(`refresh -s ${stack} --yes`);
     const before = await inspect();
 
     await install(stacks.workDir);
-    await stacks.up(stack);
+    await deployUnderLoad();
 
     ok(Object.keys(before.resources).length > 10 && before.tokens.length > 0);
     deepEqual(await inspect(), before);
@@ -190,7 +245,7 @@ describe(`the stack that \`init\` of ${previousRelease} writes, for a team that 
 
     await install(directory);
     await unprotectNewStashes((args) => stacks.pulumi(args), stack);
-    await stacks.up(stack);
+    await deployUnderLoad();
 
     deepEqual(await inspect(), before);
     await expectSnapshotAndAlert();
