@@ -64,7 +64,7 @@ const defaults = {
  * @type {Readonly<Record<string, Entry>>}
  */
 const table = {
-  "e2e/two-stacks": { tier: "release", releaseNeeds: ["helm"] },
+  "e2e/two-stacks": { tier: "release", releaseNeeds: ["helm", "spring-stock"] },
   "e2e/first-deployment": { tier: "release", needs: ["crane"] },
   "e2e/day-two": { tier: "release" },
   "e2e/server-pods": { tier: "release" },
@@ -74,6 +74,7 @@ const table = {
   "e2e/upgrade": { tier: "release" },
   "e2e/dev-stack": { tier: "release" },
   "e2e/existing-servers": { tier: "release" },
+  "e2e/smallest-stacks": { tier: "release", needs: ["spring-stock"] },
 
   "system/agent-rollout-large": { tier: "release", needs: ["kubernetes"], alone: true },
   "system/machine-day-two": { tier: "release", needs: ["machines", "pulumi"] },
