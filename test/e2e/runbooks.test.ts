@@ -2,15 +2,20 @@ import assert from "assert/strict";
 import { useCleanups } from "../support/runner/cleanup";
 import { eventually } from "../support/harness/health";
 import { openPage, PageShell } from "../support/docs/page";
+import { startInTerminal } from "../support/docs/shell";
 import { region } from "../support/e2e/account";
 import { Cluster, serverPlacements, startCluster, vpcCidr, waitForNode } from "../support/e2e/cluster";
 import { publishToMirrors } from "../support/e2e/mirrors";
 import { requireCluster } from "../support/e2e/prerequisites";
 import { createStacks, StackConfig, Stacks } from "../support/e2e/stacks";
 import { whileDropping } from "../support/e2e/verify";
+import { appNamespace, createAppNamespace } from "../support/e2e/workload";
+import { readRegion } from "../support/engine/region";
 import { Machine } from "../support/system/machine";
 
 // The runbooks that need Kubernetes nodes or a server's systemd units. test/engine/runbooks.test.ts has the others.
+
+const app = { name: "reports", namespace: appNamespace, kv: { read: ["config/reports/"] } };
 
 async function buildConfig({ network }: Cluster): Promise<StackConfig> {
   const nodes = serverPlacements.map((placement, index) => ({
@@ -35,6 +40,7 @@ async function buildConfig({ network }: Cluster): Promise<StackConfig> {
     "consul:agents": {},
     "consul:dns": { coredns: "patch" },
     "consul:backups": {},
+    "consul:apps": [app],
   };
 }
 
@@ -60,6 +66,29 @@ describe("runbooks, as printed, on real nodes and cloud-init servers", function 
   const freeDisks = (): Promise<unknown> => onAllServers((server) => server.run("rm -f /opt/consul/filler"));
   const listServerAddresses = (): string => stacks.region.machines.map(({ address }) => address).join();
 
+  /** Runs on the last server, which no test stops. The default token is the management token. */
+  function runConsul(args: string, token = "$(cat /etc/consul.management-token)"): Promise<string> {
+    const server = stacks.region.machines.find(({ name }) => name === "consul-3");
+    assert.ok(server);
+    // A token file would take precedence.
+    return server.run(`env -u CONSUL_HTTP_TOKEN_FILE CONSUL_HTTP_TOKEN=${token} consul ${args}`);
+  }
+
+  /** Follows "To revoke the token at once" in docs/runbooks/token-leaked.md. */
+  async function expectRevocation(tokenGeneration: number): Promise<void> {
+    const args = ["get", "secret", "-n", appNamespace, "reports-consul-token", "--output=jsonpath={.data.token}"];
+    const readToken = async () => atob(await cluster.kubectl.run(args));
+    const useToken = (token: string) => runConsul("acl token read -self", token);
+    const leaked = await readToken();
+    await eventually("the token does not work", () => useToken(leaked));
+
+    stacks.configure("prod", { "consul:apps": [{ ...app, tokenGeneration, revokeOldToken: true }] });
+    await stacks.up("prod");
+
+    await assert.rejects(useToken(leaked), /ACL not found/);
+    await useToken(await readToken());
+  }
+
   before(async function () {
     await requireCluster(this);
     cluster = await startCluster();
@@ -67,6 +96,7 @@ describe("runbooks, as printed, on real nodes and cloud-init servers", function 
     stacks = await createStacks(cluster, []);
     defer(() => stacks.remove());
 
+    await createAppNamespace(cluster.kubectl);
     await stacks.create("prod", await buildConfig(cluster));
     await stacks.up("prod");
     // A command that does not name its stack must fail.
@@ -185,31 +215,89 @@ describe("runbooks, as printed, on real nodes and cloud-init servers", function 
     });
   });
 
-  it("removes a node that has lost power, and takes it back", async () => {
-    const page = openPage("docs/runbooks/node-not-ready.md", stacks);
-    const [, , node] = cluster.nodes;
-    const placeholders = { NODE: node.name };
+  it("reads a key's earlier value, and brings back deleted keys, without a route to the servers", async () => {
+    const workspace = { workDir: stacks.workDir, envVars: stacks.env };
+    const page = openPage("docs/operations/on-call.md", { start: (script) => startInTerminal(workspace, script) });
+    for (const key of ["orders/db", "orders/flags", "orders,prod/db"]) {
+      await runConsul(`kv put config/${key} db-1.example.com`);
+    }
+    const saved = await stacks.cli("snapshot save --stack prod");
+    const [, id] = /^Saved and verified (\S+)/m.exec(saved.stdout) ?? [];
+    assert.ok(id, saved.stdout + saved.stderr);
+    const placeholders = { SNAPSHOT_ID: id };
 
-    await node.powerOff();
-    await waitForNode(cluster, node, "NotReady");
+    await runConsul("kv delete -recurse config/orders");
+    await runConsul("kv put config/orders/flags later");
 
-    await page.run("kubectl get nodes");
-    await page.run("consul-alicloud status", { status: 1, retry: true });
-    await page.run("kubectl describe node", { placeholders });
-    await page.run("kubectl delete node", { placeholders });
-    await page.run("force-leave", { placeholders, retry: true });
-    await page.run("consul-alicloud status", { retry: true });
-    page.assertComplete();
+    assert.ok((await page.run("snapshot list")).stdout.includes(id));
+    assert.equal((await page.run("snapshot get", { placeholders })).stdout, "db-1.example.com");
+    await page.run("--only-missing", { placeholders });
 
-    // The page's rollback.
-    await node.powerOn();
-    await eventually(
-      "the agent has not rejoined",
-      async () => {
-        const { stdout } = await stacks.cli("status prod");
-        assert.match(stdout, /^Agents +3 total, 0 unreachable/m);
-      },
-      300,
+    assert.equal(await runConsul("kv get config/orders,prod/db"), "db-1.example.com\n");
+    assert.equal(await runConsul("kv get config/orders/flags"), "later\n");
+  });
+
+  it("gives read access for an hour, without a route to the servers", async () => {
+    const page = openPage("docs/operations/on-call.md", stacks);
+    await runConsul("kv put config/orders/port 8080");
+
+    await page.run("policy create");
+    const { stdout } = await page.run("token create");
+    const readField = (name: string) => new RegExp(`^${name}: +(\\S+)`, "m").exec(stdout)?.[1] ?? "";
+    const token = readField("SecretID");
+
+    assert.equal(await runConsul("kv get config/orders/port", token), "8080\n");
+    await assert.rejects(runConsul("kv put config/orders/port 80", token), /Permission denied/);
+    assert.ok(!stacks.region.history.join().includes(token));
+
+    await page.run("token delete", { placeholders: { ACCESSOR_ID: readField("AccessorID") } });
+    await eventually("the token still works", () =>
+      assert.rejects(runConsul("kv get config/orders/port", token), /ACL not found/),
     );
+  });
+
+  describe("while a node is NotReady", () => {
+    before(async () => {
+      const [, , node] = cluster.nodes;
+      await node.powerOff();
+      await waitForNode(cluster, node, "NotReady");
+    });
+
+    it("revokes a leaked token", () => expectRevocation(2));
+
+    it("removes the node, and takes it back", async () => {
+      const page = openPage("docs/runbooks/node-not-ready.md", stacks);
+      const [, , node] = cluster.nodes;
+      const placeholders = { NODE: node.name };
+
+      await page.run("kubectl get nodes");
+      await page.run("consul-alicloud status", { status: 1, retry: true });
+      await page.run("kubectl describe node", { placeholders });
+      await page.run("kubectl delete node", { placeholders });
+      await page.run("force-leave", { placeholders, retry: true });
+      await page.run("consul-alicloud status", { retry: true });
+      page.assertComplete();
+
+      // The page's rollback.
+      await node.powerOn();
+      await eventually(
+        "the agent has not rejoined",
+        async () => {
+          const { stdout } = await stacks.cli("status prod");
+          assert.match(stdout, /^Agents +3 total, 0 unreachable/m);
+        },
+        300,
+      );
+    });
+  });
+
+  it("revokes a leaked token while a server is down", async () => {
+    await stacks.region.setPower("consul-1", "stop");
+    stacks.configure("prod", { "consul:gate": { skip: ["consul-1"] } });
+
+    await expectRevocation(3);
+
+    const { instances } = readRegion(stacks.env.REGION_FILE ?? "");
+    assert.equal(Object.values(instances).find(({ name }) => name === "consul-1")?.status, "Stopped");
   });
 });
