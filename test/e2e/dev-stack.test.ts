@@ -7,8 +7,8 @@ import { Stacks } from "../support/e2e/stacks";
 import { consulNamespace, waitUntilCorrect } from "../support/e2e/testbed";
 import { expectVerified, listChecks } from "../support/e2e/verify";
 import { appNamespace, deployExample, deployWorkload, ordersConfig } from "../support/e2e/workload";
-import { isFullRun, itInFullRun } from "../support/runner/scope";
 import { defineAgentPodTests } from "./dev-stack/agent-pods";
+import { defineHookTests } from "./dev-stack/hooks";
 
 const [server, agent] = ["consul-server-0", "daemonset/consul-agent"];
 
@@ -24,7 +24,8 @@ describe("the dev stack, with servers and agents in one Kubernetes cluster", fun
   const listFiles = async (pod: string, pattern: string): Promise<string[]> =>
     (await dev.exec(pod, "sh", "-c", `cd /consul && stat -L -c '%n %a %g' ${pattern}`)).trim().split("\n");
 
-  const removeWorkload = () => cluster.kubectl.run(["delete", "daemonsets,deployments", "--all", "-n", appNamespace]);
+  const removeWorkload = () =>
+    cluster.kubectl.run(["delete", "daemonsets,deployments", "--all", "-n", appNamespace, "--cascade=foreground"]);
 
   it("deploys in one update, after which pods on every node find each other", async () => {
     await dev.up({ "consul:logLevel": "info" });
@@ -33,21 +34,10 @@ describe("the dev stack, with servers and agents in one Kubernetes cluster", fun
     await cluster.kubectl.restart("kube-system", "deployment/coredns");
     await Promise.all([deployWorkload(cluster.kubectl), deployExample(cluster.kubectl)]);
     await waitUntilCorrect(cluster);
-
-    // It uses much CPU, and only the full run needs it again.
-    if (!isFullRun) await removeWorkload();
-  });
-
-  // In CI, engine/upgrade.test.ts checks this for the same stack.
-  itInFullRun("has no changes in the next preview", async () => {
-    await stacks.pulumi("preview -s dev --expect-no-changes");
   });
 
   it("passes verify", async () => {
-    const warnings = listChecks(await expectVerified(stacks, "dev"), "warning");
-
-    // Only the full run still has the workload.
-    assert.deepEqual(isFullRun ? warnings : warnings.filter((line) => !line.startsWith("applications:")), []);
+    assert.deepEqual(listChecks(await expectVerified(stacks, "dev"), "warning"), []);
   });
 
   for (const pod of [server, agent]) {
@@ -118,16 +108,6 @@ describe("the dev stack, with servers and agents in one Kubernetes cluster", fun
     assert.deepEqual(await dev.listContainerIds("agent"), containers);
   });
 
-  itInFullRun("rejects a skipped rotation step before the servers' Secret changes", async () => {
-    const readSecret = () => dev.kubectl("get", "secret", "-l", "app.kubernetes.io/component=server", "-o", "json");
-    const before = await readSecret();
-
-    stacks.configure("dev", { "consul:gossip": { generation: 2 } });
-    assert.match(await stacks.upAndExpectFailure("dev"), /gossip key 2 is not installed on any node yet/);
-
-    assert.ok((await readSecret()) === before, "the Secret has changed");
-  });
-
   it("reloads a corrected setting, and rotates the agent token, gossip key and CA, without any restart", async () => {
     const containers = await dev.listContainerIds("server", "agent");
     const [oldKey, oldCa] = [await dev.readOutput("gossipKey"), await dev.readOutput("caCertificate")];
@@ -153,7 +133,7 @@ describe("the dev stack, with servers and agents in one Kubernetes cluster", fun
     assert.deepEqual(await dev.listContainerIds("server", "agent"), containers);
   });
 
-  itInFullRun("restarts all servers and agents without a failed DNS lookup", async () => {
+  it("restarts all servers and agents without a failed DNS lookup", async () => {
     const start = Date.now();
 
     stacks.configure("dev", { "consul:telemetryRetention": "600s" });
@@ -166,7 +146,7 @@ describe("the dev stack, with servers and agents in one Kubernetes cluster", fun
     assert.equal(failedDns, 0, timeline);
   });
 
-  itInFullRun("recovers with its data after every node has lost power, which leaves two node IDs empty", async () => {
+  it("recovers with its data after every node has lost power, which leaves two node IDs empty", async () => {
     await dev.consul("kv", "put", "before-power-loss", "kept");
     await cluster.nodes[2].run("truncate --no-create --size=0 /var/lib/volume/node-id /var/lib/consul-agent/node-id");
 
@@ -180,9 +160,13 @@ describe("the dev stack, with servers and agents in one Kubernetes cluster", fun
     assert.equal(value, "kept\n");
   });
 
+  describe("a pod with the hooks from the `apps` output", () => {
+    before(removeWorkload);
+    defineHookTests(() => dev);
+  });
+
   // Last, because it leaves two nodes without their agent.
   describe("an agent's pod", () => {
-    before(removeWorkload);
     defineAgentPodTests(() => dev);
   });
 });

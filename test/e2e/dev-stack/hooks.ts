@@ -1,21 +1,21 @@
 import { deepEqual, equal, match } from "assert/strict";
-import { AppAccess } from "../../stacks/outputs";
-import { DevStack, useDevStack } from "../support/e2e/dev-stack";
-import { images } from "../support/e2e/images";
-import { isPodReady } from "../support/e2e/kubectl";
-import { appNamespace, resources } from "../support/e2e/workload";
-import { eventually } from "../support/harness/health";
+import { AppAccess } from "../../../stacks/outputs";
+import { DevStack } from "../../support/e2e/dev-stack";
+import { images } from "../../support/e2e/images";
+import { isPodReady } from "../../support/e2e/kubectl";
+import { appNamespace, resources } from "../../support/e2e/workload";
+import { eventually } from "../../support/harness/health";
+
+// A part of dev-stack.test.ts. Each test continues from the state that the previous one left.
 
 interface Instance {
   readonly Service: { readonly Address: string };
   readonly Checks: readonly { readonly CheckID: string }[];
 }
 
-describe("a pod with the hooks from the `apps` output", function () {
-  this.bail(true);
+export function defineHookTests(getStack: () => DevStack): void {
   let dev: DevStack;
   let access: AppAccess;
-  useDevStack((created) => (dev = created));
 
   const kubectl = (...args: string[]) => dev.cluster.kubectl.run(["-n", appNamespace, ...args]);
 
@@ -47,7 +47,7 @@ describe("a pod with the hooks from the `apps` output", function () {
   }
 
   before(async () => {
-    await dev.up();
+    dev = getStack();
     access = (JSON.parse(await dev.readOutput("apps")) as { stock: AppAccess }).stock;
   });
 
@@ -76,5 +76,6 @@ describe("a pod with the hooks from the `apps` output", function () {
     await startPod("second");
 
     equal(await kubectl("exec", "second", "--", "sh", "-c", 'printf %s "$CONSUL_POD_HOOK"'), "");
+    await kubectl("delete", "pod", "second", "--now");
   });
-});
+}
