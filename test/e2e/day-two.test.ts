@@ -13,6 +13,7 @@ import { consulNamespace } from "../support/e2e/testbed";
 import { appNamespace, createAppNamespace } from "../support/e2e/workload";
 import { deployWriter, expectNoLostWrites, listAcknowledged, waitForWrite, writerApp } from "../support/e2e/write-load";
 import { saveOtherCluster } from "../support/local/snapshot-cluster";
+import { itWeekly } from "../support/runner/scope";
 import { createTempDir } from "../support/runner/temp-dir";
 import { readStoredOutput } from "../support/engine/credentials";
 
@@ -154,8 +155,14 @@ describe("day-two commands, with servers in Kubernetes", function () {
       notEqual(await readStartTime(), startTime);
     });
 
-    it("replaces a server that crashes on its data", async () => {
+    it("replaces a server that crashes on its data, and rejects a rotation until then", async () => {
       await breakServer("consul-server-2");
+
+      for (const credential of ["agent-token", "gossip", "ca", "management-token"]) {
+        const { status, stderr } = await stacks.cli(`rotate ${credential} --yes --stack dev`);
+        equal(status, 2, stderr);
+        match(stderr, /the servers of dev are not healthy: .*consul-server-2.*runbooks\/server-down/);
+      }
 
       await underWriteLoad(() => cli("server replace consul-server-2 --yes"));
 
@@ -255,8 +262,10 @@ describe("day-two commands, with servers in Kubernetes", function () {
       equal((await consul("acl token list")).match(/^Description:.*writer/gm)?.length, 1);
     });
 
-    it("rotates the management token, although it is killed in each phase", async () => {
+    it("rotates the management token without a restart, although it is killed in each phase", async () => {
       const oldToken = await readOutput("managementToken");
+      const containers = await readContainerIds();
+      equal(containers.split(" ").length, 3);
 
       await underWriteLoad(async () => {
         const command = "rotate management-token --yes";
@@ -266,53 +275,32 @@ describe("day-two commands, with servers in Kubernetes", function () {
       });
 
       equal((await inServer('cat "$CONSUL_HTTP_TOKEN_FILE"')).trim(), await readOutput("managementToken"));
+      equal(await readContainerIds(), containers);
       await consul("kv put rotated yes");
       // CONSUL_HTTP_TOKEN_FILE would take precedence.
       const write = `env -u CONSUL_HTTP_TOKEN_FILE CONSUL_HTTP_TOKEN=${oldToken} consul kv put rotated no 2>&1 || :`;
       await eventually("the old token works", async () => match(await inServer(write), /Permission denied/));
     });
 
-    it("changes nothing while a server is down, and rotates the agent token after its repair", async () => {
-      const oldToken = await readOutput("agentToken");
-      await breakServer("consul-server-1");
-
-      for (const credential of ["agent-token", "gossip", "ca", "management-token"]) {
-        const { status, stderr } = await stacks.cli(`rotate ${credential} --yes --stack dev`);
-        equal(status, 2, stderr);
-        match(stderr, /the servers of dev are not healthy: .*consul-server-1.*runbooks\/server-down/);
-      }
-      await cli("server replace consul-server-1 --yes");
-      await underWriteLoad(async () => match(await cli("rotate agent-token --yes"), /^Rotate .*, to generation 2$/m));
-
-      notEqual(await readOutput("agentToken"), oldToken);
-    });
-
     for (const [credential, output] of [
       ["gossip", "gossipKey"],
       ["ca", "caCertificate"],
     ] as const) {
-      it(`rotates ${credential}, although it is killed between the update of the Secret and the reload`, async () => {
-        const old = await readOutput(output);
-        const command = `rotate ${credential} --yes`;
+      itWeekly(
+        `rotates ${credential}, although it is killed between the update of the Secret and the reload`,
+        async () => {
+          const old = await readOutput(output);
+          const command = `rotate ${credential} --yes`;
 
-        await underWriteLoad(async () => {
-          await killAt(command, ": Switch to the new", waitForSecretUpdate);
-          match(await cli(command), /^Resume the rotation of .*, to generation 2$/m);
-        });
+          await underWriteLoad(async () => {
+            await killAt(command, ": Switch to the new", waitForSecretUpdate);
+            match(await cli(command), /^Resume the rotation of .*, to generation 2$/m);
+          });
 
-        ok(!(await readOutput(output)).includes(old), `the output ${output} still has its old value`);
-      });
+          ok(!(await readOutput(output)).includes(old), `the output ${output} still has its old value`);
+        },
+      );
     }
-
-    // dev-stack.test.ts shows the same for the other credentials.
-    it("rotates the management token again without restarting a server", async () => {
-      const containers = await readContainerIds();
-      equal(containers.split(" ").length, 3);
-
-      await cli("rotate management-token --yes");
-
-      equal(await readContainerIds(), containers);
-    });
 
     it("leaves an empty preview", expectEmptyPreview);
   });
@@ -343,7 +331,7 @@ describe("day-two commands, with servers in Kubernetes", function () {
       equal(await consul("kv get between-runs"), "kept");
     });
 
-    it("brings back one prefix", async () => {
+    itWeekly("brings back one prefix", async () => {
       await consul("kv delete -recurse config/");
 
       await underWriteLoad(async () => {

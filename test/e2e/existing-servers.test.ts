@@ -20,7 +20,7 @@ import {
   serverHcl,
   TlsOptions,
 } from "../support/local/manual-consul";
-import { itInFullRun } from "../support/runner/scope";
+import { itWeekly } from "../support/runner/scope";
 
 // For each kind of manually configured server: runs `adopt`, fills in only the secrets of the stack file that it
 // writes, and deploys it with a contents folder.
@@ -41,7 +41,8 @@ interface Scenario {
   /** Whether to start a primary datacenter, and join it over the WAN. */
   readonly secondary?: boolean;
   readonly plainGossip?: boolean;
-  readonly core?: boolean;
+  /** The others run weekly. */
+  readonly isInRelease?: boolean;
 }
 
 const scenarios: Readonly<Record<string, Scenario>> = {
@@ -51,7 +52,7 @@ const scenarios: Readonly<Record<string, Scenario>> = {
     token: "managementToken",
     limit: /forwards only \.consul/,
     domains: ["corp.example"],
-    core: true,
+    isInRelease: true,
   },
   "the configuration from HashiCorp's deployment guide": {
     hcl: [autoEncrypt, https],
@@ -78,7 +79,7 @@ const scenarios: Readonly<Record<string, Scenario>> = {
     tls: () => ({ verifyHttpsClients: true }),
     token: "agentToken",
     limit: /requires client certificates/,
-    core: true,
+    isInRelease: true,
   },
   "an alt_domain, and unverified incoming gossip": {
     hcl: ['alt_domain = "internal"', "encrypt_verify_incoming = false"],
@@ -221,7 +222,7 @@ describe("the stack file that adopt writes for existing servers", function () {
   }
 
   for (const [description, scenario] of Object.entries(scenarios)) {
-    (scenario.core ? it : itInFullRun)(`works for a server with ${description}`, async () => {
+    (scenario.isInRelease ? it : itWeekly)(`works for a server with ${description}`, async () => {
       const server = await startScenario(scenario);
       const { ways } = await adopt(server, scenario.tls ? ["--ca-file", manual.getCaFile()] : []);
       const [takeover, stay] = ways;

@@ -34,7 +34,7 @@ import {
   whileDropping,
 } from "../support/e2e/verify";
 import { appNamespace, createAppNamespace } from "../support/e2e/workload";
-import { isFullRun, itInFullRun } from "../support/runner/scope";
+import { isReleaseRun, isWeeklyRun, itBeforeRelease, itWeekly } from "../support/runner/scope";
 import { checkThreeHealthyVoters } from "../support/system/prod-servers";
 import { addImageProxy } from "../support/system/image-proxy";
 import { monitoringCrds } from "../support/system/kube-objects";
@@ -172,7 +172,7 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
     await requireCluster(this);
     cluster = await startCluster();
     defer(() => cluster.destroy());
-    stacks = await createStacks(cluster, [], { withKubectl: false, fromTarball: true, withRealProvider: isFullRun });
+    stacks = await createStacks(cluster, [], { withKubectl: false, fromTarball: true, withRealProvider: isWeeklyRun });
     defer(() => stacks.remove());
     vpc = await isolateVpc(cluster, stacks);
     defer(() => vpc.stop());
@@ -201,7 +201,7 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
     snapshots = await startSnapshotBucket(cluster.network, stacks, stack, defer);
   });
 
-  itInFullRun("names each image that the nodes cannot pull from Docker Hub", async () => {
+  itWeekly("names each image that the nodes cannot pull from Docker Hub", async () => {
     const { status, stdout } = await stacks.cli(`doctor ${stack} --pull-images --skip release`);
 
     assert.equal(status, 1);
@@ -272,7 +272,7 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
     for (const server of stacks.region.machines) await server.run("systemctl start consul-snapshot.timer");
   });
 
-  itInFullRun("applies and reverts a change of the agents and of monitoring, and no server restarts", async () => {
+  itWeekly("applies and reverts a change of the agents and of monitoring, and no server restarts", async () => {
     const onServers = (command: string) => Promise.all(stacks.region.machines.map((server) => server.run(command)));
     const readInvocation = "systemctl show --value -p InvocationID consul";
     const readReconnectTimeouts = async () => (await runConsul("members -detailed")).match(/rc_tm=\w+/g)?.join();
@@ -300,14 +300,14 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
     await stacks.pulumi(`preview -s ${stack} --expect-no-changes`);
   });
 
-  itInFullRun("names a rejected registry login, although the nodes have the images", async () => {
+  itBeforeRelease("names a rejected registry login, although the nodes have the images", async () => {
     const { stdout } = await withChangedRegistryPassword(() => stacks.cli(`doctor ${stack} --pull-images`));
 
     assert.equal(stdout.match(/^fail +image-pull .* 401 Unauthorized/gm)?.length, 3, stdout);
     await waitForDoctorCleanup();
   });
 
-  itInFullRun("removes the pods of the pull check after Ctrl-C", async () => {
+  itWeekly("removes the pods of the pull check after Ctrl-C", async () => {
     const nodeNames = cluster.nodes.map(({ name }) => name);
     await kubectl("cordon", ...nodeNames);
     try {
@@ -354,7 +354,7 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
     assert.deepEqual(proxiedRequests, []);
   });
 
-  itInFullRun("rotates as a second person, and refreshes after the first has left", async () => {
+  itWeekly("rotates as a second person, and refreshes after the first has left", async () => {
     Object.assign(stacks.env, await addIdentity("operator", "cluster-admin"));
     await run(`npx consul-alicloud rotate gossip -s ${stack} --yes`);
     await commit();
@@ -364,7 +364,7 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
     await run(`pulumi refresh -s ${stack} --yes --skip-preview`);
   });
 
-  itInFullRun("deploys a merge with the generated job, and then finds no drift", async () => {
+  itBeforeRelease("deploys a merge with the generated job, and then finds no drift", async () => {
     const ci = await addIdentity("ci", "cluster-admin");
     await runJob("deploy", ci);
 
@@ -373,14 +373,14 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
   });
 
   // The next tests expect one broken hop each, and most of their faults would also break the controller's.
-  itInFullRun("removes the controller with the last application", async () => {
+  itBeforeRelease("removes the controller with the last application", async () => {
     stacks.configure(stack, { "consul:apps": [] });
     await stacks.up(stack);
 
     assert.doesNotMatch(await kubectl("get", "deployments", "--output=name"), /controller/);
   });
 
-  itInFullRun("names CoreDNS to agent while that is blocked, once the stub domain has been added", async () => {
+  itBeforeRelease("names CoreDNS to agent while that is blocked, once the stub domain has been added", async () => {
     const snippet = await stacks.pulumi(`stack output -s ${stack} dnsSnippet`);
     const configMap = ["configmap", "coredns", "-n", "kube-system"];
     const { data } = await cluster.kubectl.json<{ data: { Corefile: string } }>(["get", ...configMap]);
@@ -395,7 +395,7 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
     );
   });
 
-  itInFullRun("names UDP 8301 if only TCP gets through", async () => {
+  itWeekly("names UDP 8301 if only TCP gets through", async () => {
     const servers = stacks.region.machines.map(({ address }) => address).join();
 
     await whileDropping(cluster.nodes[2], `OUTPUT -d ${servers} -p udp --dport 8301`, () =>
@@ -408,7 +408,7 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
     );
   });
 
-  itInFullRun("names TCP 8300, and tests the other hops on the other nodes", async () => {
+  itBeforeRelease("names TCP 8300, and tests the other hops on the other nodes", async () => {
     await whileDropping(cluster.nodes[0], "OUTPUT -p tcp --dport 8300", async () => {
       const report = await expectBrokenHop(
         stacks,
@@ -420,7 +420,7 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
     });
   });
 
-  itInFullRun("names an agent that has stopped, and does not blame the network", async () => {
+  itBeforeRelease("names an agent that has stopped, and does not blame the network", async () => {
     const [, , node] = cluster.nodes;
     const signalAgent = async (signal: string): Promise<void> => {
       const pid = await findAgentPid(node);
@@ -437,7 +437,7 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
     }
   });
 
-  itInFullRun("cleans up after Ctrl-C", async () => {
+  itBeforeRelease("cleans up after Ctrl-C", async () => {
     const result = await (await interruptVerify("SIGINT")).result;
     const report = parseReport(result);
 
@@ -447,9 +447,9 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
   });
 
   describe("after SIGKILL", () => {
-    if (isFullRun) before(() => interruptVerify("SIGKILL"));
+    if (isReleaseRun) before(() => interruptVerify("SIGKILL"));
 
-    itInFullRun("has left only pods that meet the restricted Pod Security Standard and hold no token", async () => {
+    itBeforeRelease("has left only pods that meet the restricted Pod Security Standard and hold no token", async () => {
       const { items: jobs } = await cluster.kubectl.json<{ items: V1Job[] }>([
         "get",
         "jobs",
@@ -475,7 +475,26 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
       );
     });
 
-    itInFullRun("is cleaned up by the next runs, which do not disturb each other", async () => {
+    itBeforeRelease("has left a token, a session and Jobs that expire", async () => {
+      const [server] = stacks.region.machines;
+      assert.ok(server);
+      const list = async (path: string, field: string): Promise<unknown[]> => {
+        const header = "X-Consul-Token: $(cat /etc/consul.management-token)";
+        const json = await server.run(`curl -sSf -H "${header}" http://127.0.0.1:8500/v1/${path}`);
+        const items = JSON.parse(json) as Record<string, unknown>[];
+        return items
+          .filter((item) => /consul-(alicloud )?verify/.test(JSON.stringify(item)))
+          .map((item) => item[field]);
+      };
+
+      assert.match((await list("acl/tokens", "ExpirationTime")).join(), /^\d{4}-[^,]+$/);
+      assert.match((await list("session/list", "TTL")).join(), /^\d+s$/);
+      const lifetimes = "{.items[*].spec['activeDeadlineSeconds','ttlSecondsAfterFinished']}";
+      const selector = "--selector=app.kubernetes.io/component=verify";
+      assert.match(await kubectl("get", "jobs", selector, `--output=jsonpath=${lifetimes}`), /^\d+( \d+){3}$/);
+    });
+
+    itBeforeRelease("is cleaned up by the next runs, which do not disturb each other", async () => {
       const reports = await Promise.all([expectVerified(stacks, stack), expectVerified(stacks, stack)]);
 
       assert.deepEqual(
@@ -488,7 +507,7 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
   });
 
   describe("other faults", () => {
-    itInFullRun("names gossip from the servers to a node", async () => {
+    itWeekly("names gossip from the servers to a node", async () => {
       const servers = stacks.region.machines.map(({ address }) => address).join();
 
       await whileDropping(cluster.nodes[1], `INPUT -s ${servers} -p udp --dport 8301`, async () => {
@@ -502,7 +521,7 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
       });
     });
 
-    itInFullRun("names pod to agent", async () => {
+    itBeforeRelease("names pod to agent", async () => {
       const [node] = cluster.nodes;
       await whileDropping(node, `INPUT -s ${node.podSubnet} -p tcp --dport 8500`, () =>
         expectBrokenHop(
@@ -514,7 +533,7 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
       );
     });
 
-    itInFullRun("names a quota that rejects the pods", async () => {
+    itBeforeRelease("names a quota that rejects the pods", async () => {
       await kubectl("create", "quota", "no-pods", "--hard=pods=3");
       try {
         await expectBrokenHop(stacks, stack, "pods", /cannot create a pod: .*quota: no-pods/);
@@ -523,7 +542,7 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
       }
     });
 
-    itInFullRun("names an image that cannot be pulled", async () => {
+    itWeekly("names an image that cannot be pulled", async () => {
       const [node] = cluster.nodes;
       const ctr = "ctr --namespace k8s.io images";
 
@@ -533,7 +552,7 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
       );
     });
 
-    itInFullRun("names an anonymous token that can write", async () => {
+    itBeforeRelease("names an anonymous token that can write", async () => {
       const anonymous = "acl token update -id 00000000-0000-0000-0000-000000000002";
 
       await runConsul(`acl policy create -name open -rules 'key_prefix "" { policy = "write" }'`);
@@ -546,7 +565,7 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
       await waitForResources([]);
     });
 
-    itInFullRun("names a server that is down, and does not blame the network", async () => {
+    itBeforeRelease("names a server that is down, and does not blame the network", async () => {
       await stacks.region.setPower("consul-3", "stop");
       try {
         const report = await expectBrokenHop(stacks, stack, "servers", /not alive: consul-3/);
@@ -556,7 +575,7 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
       }
     });
 
-    itInFullRun("names a node without an agent", async () => {
+    itWeekly("names a node without an agent", async () => {
       const setSelector = (nodeSelector: object | null): Promise<string> =>
         kubectl(
           "patch",
@@ -577,7 +596,7 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
       }
     });
 
-    itInFullRun("passes with one Ready node, and warns about the others", async () => {
+    itWeekly("passes with one Ready node, and warns about the others", async () => {
       const [, ...others] = cluster.nodes;
       for (const node of others) await node.powerOff();
       try {
@@ -594,7 +613,7 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
       }
     });
 
-    itInFullRun("exits with 2 if Cloud Assistant is denied, and creates nothing", async () => {
+    itBeforeRelease("exits with 2 if Cloud Assistant is denied, and creates nothing", async () => {
       const { account } = stacks.alicloud;
       account.denied = ["ecs:DescribeInstances"];
       const { status, stderr } = await stacks.cli(`verify ${stack}`).finally(() => (account.denied = []));
@@ -604,7 +623,7 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
       await waitForResources([]);
     });
 
-    itInFullRun("lets everything but the policy expire after SIGKILL", async () => {
+    itWeekly("lets everything but the policy expire after SIGKILL", async () => {
       await interruptVerify("SIGKILL");
       await waitForResources(["policy"], 1300);
     });

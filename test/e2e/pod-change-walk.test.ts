@@ -10,6 +10,7 @@ import type { StackConfig } from "../support/e2e/stacks";
 import { deployWriter, writerApp } from "../support/e2e/write-load";
 import { checkOutOrSkip } from "../support/engine/project";
 import { testedVersion } from "../support/runner/consul-binary";
+import { itWeekly } from "../support/runner/scope";
 import { useTempDir } from "../support/runner/temp-dir";
 
 const release = "c228c951";
@@ -87,7 +88,7 @@ describe("every kind of change, on server pods", function () {
   });
 
   for (const [title, updates] of Object.entries(reloadedChanges)) {
-    it(`replaces no pod for ${title}`, async () => {
+    itWeekly(`replaces no pod for ${title}`, async () => {
       for (const changes of updates) deepEqual(await deploy(changes), []);
     });
   }
@@ -106,7 +107,7 @@ describe("every kind of change, on server pods", function () {
     deepEqual(await deploy({ ...changes, "consul:servers": restartingServers }), serverPods);
   });
 
-  it("scales to five, replaces each of them for a change, and scales back", async () => {
+  itWeekly("scales to five, replaces each of them for a change, and scales back", async () => {
     const added = await dev.cluster.addTwoNodes();
     await createVolumes(dev.cluster.kubectl, added);
     for (const node of added) {
@@ -121,7 +122,7 @@ describe("every kind of change, on server pods", function () {
     equal((await dev.consul("operator", "raft", "list-peers")).match(/^consul-server-/gm)?.length, 3);
   });
 
-  it(`keeps the data in a rollback to ${release}`, async () => {
+  itWeekly(`keeps the data in a rollback to ${release}`, async () => {
     dev.stacks.loadProgram(source);
 
     await dev.underWriteLoad(async () => {

@@ -14,6 +14,7 @@ import type { StackConfig } from "../support/e2e/stacks";
 import { consulNamespace } from "../support/e2e/testbed";
 import { eventually } from "../support/harness/health";
 import { testedVersion } from "../support/runner/consul-binary";
+import { describeWeekly, itWeekly } from "../support/runner/scope";
 
 const withoutAgents = { "consul:agents": undefined, "consul:dns": undefined, "consul:apps": undefined };
 
@@ -72,7 +73,7 @@ describe("a rollout of server pods", function () {
       await expectStatus(2, /the first deployment of dev has not finished/, image);
     });
 
-    it("fails again if it is repeated a minute later", async () => {
+    itWeekly("fails again if it is repeated a minute later", async () => {
       await sleep(60_000);
 
       match(await failUp(), /cannot pull .*not found/);
@@ -169,7 +170,7 @@ describe("a rollout of server pods", function () {
     });
 
     for (const count of [2, 3]) {
-      it(`can be reverted after ${count} pods have been recreated with that version`, async () => {
+      itWeekly(`can be reverted after ${count} pods have been recreated with that version`, async () => {
         match(await failUp(withoutImage), /cannot pull/);
         const unready = await listUnready();
         const others = serverPods.filter((name) => !unready.includes(name));
@@ -184,7 +185,7 @@ describe("a rollout of server pods", function () {
     }
   });
 
-  describe("with an image pull that breaks off after 50 s", () => {
+  describeWeekly("with an image pull that breaks off after 50 s", () => {
     it("succeeds after the kubelet's retry", async () => {
       const image = `${failingRegistryHost}/consul:${testedVersion}`;
       const hasFailedPull = async () => match(await dev.kubectl("get", "pods"), /ErrImagePull|ImagePullBackOff/);
@@ -201,7 +202,7 @@ describe("a rollout of server pods", function () {
     });
   });
 
-  describe("with an eviction just after the gate has passed", () => {
+  describeWeekly("with an eviction just after the gate has passed", () => {
     it("stops no second server until the evicted one is back", async () => {
       const api = await connectToApi({ kubeconfig: dev.cluster.kubectl.kubeconfigFile });
       const hasPassedGate = ({ spec }: V1Pod) => spec?.ephemeralContainers !== undefined;

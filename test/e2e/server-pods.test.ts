@@ -4,6 +4,7 @@ import { readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import type { State } from "../../components/pulumi/decrypted-state";
 import { resolveTestedConsul, testedVersion } from "../support/runner/consul-binary";
+import { itWeekly } from "../support/runner/scope";
 import { openPage } from "../support/docs/page";
 import { serverPlacements } from "../support/e2e/cluster";
 import { DevStack, serverPods, useDevStack } from "../support/e2e/dev-stack";
@@ -163,7 +164,7 @@ describe("servers in pods", () => {
       deepEqual(await dev.listContainerIds("server"), containers);
     });
 
-    it("load new ones before an update replaces them one at a time", async () => {
+    itWeekly("load new ones before an update replaces them one at a time", async () => {
       const changes = { "consul:certificates": { serverDays: 202 }, "consul:logLevel": "info" };
 
       const replaced = await dev.listReplacedServers(() => dev.underWriteLoad(() => dev.up(changes)));

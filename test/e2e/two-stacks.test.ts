@@ -3,16 +3,22 @@ import { dirname } from "path";
 import { useCleanups } from "../support/runner/cleanup";
 import { requireCluster } from "../support/e2e/prerequisites";
 import { scenarios } from "../support/scenarios/pods";
+import { cacheUpdate, hungCache } from "../support/scenarios/pods/cache";
+import { crashWithoutApiServer } from "../support/scenarios/pods/controller";
+import { chartRollout } from "../support/scenarios/pods/helm-chart";
 import { callAgent, listRegistrations } from "../support/scenarios/pods/registrations";
 import { formatResult, observeFromPods, toResult } from "../support/scenarios/pods/scenario";
-import { labelledRollout } from "../support/scenarios/pods/workloads";
+import { labelledRollout, nodePowerFailure } from "../support/scenarios/pods/workloads";
 import { consulNamespace, startTestbed, Testbed } from "../support/e2e/testbed";
 import { deployTwoStacks } from "../support/e2e/two-stacks";
 import { expectVerified, listChecks } from "../support/e2e/verify";
 import { runScenario } from "../support/scenarios/runner";
 import { decodeBase64 } from "../support/program/resources";
-import { itInFullRun } from "../support/runner/scope";
+import { itBeforeRelease, itWeekly } from "../support/runner/scope";
 import { execute } from "../support/system/machine";
+
+/** With those that CI runs, one scenario for each component that can fail or be replaced. The others vary them. */
+const releaseScenarios = [nodePowerFailure, chartRollout, crashWithoutApiServer, cacheUpdate, hungCache];
 
 describe("discovery from pods, with servers on ECS, and agents and the cache in a second stack", function () {
   let testbed: Testbed;
@@ -30,7 +36,7 @@ describe("discovery from pods, with servers on ECS, and agents and the cache in 
 
   for (const stack of ["servers", "agents"]) {
     // The servers' stack leads to the agents' one, so it also covers that.
-    const defineTest = stack === "servers" ? it : itInFullRun;
+    const defineTest = stack === "servers" ? it : itBeforeRelease;
 
     defineTest(`passes verify, including cluster DNS, when given the stack of the ${stack}`, async () => {
       const { cli } = testbed.deployment;
@@ -53,7 +59,7 @@ describe("discovery from pods, with servers on ECS, and agents and the cache in 
     assert.ok(!JSON.stringify([items, decoded]).includes(token.trim()));
   });
 
-  itInFullRun("passes verify after the management token is rotated in both stacks", async () => {
+  itBeforeRelease("passes verify after the management token is rotated in both stacks", async () => {
     const { cli, tokenFile } = testbed.deployment;
     assert.ok(cli);
     const readTokens = () => Promise.all(testbed.servers.map((server) => server.run(`cat ${tokenFile}`)));
@@ -70,7 +76,9 @@ describe("discovery from pods, with servers on ECS, and agents and the cache in 
   });
 
   for (const scenario of [...scenarios, observeFromPods(labelledRollout)]) {
-    const defineTest = scenario.core ? it : itInFullRun;
+    const isInRelease = releaseScenarios.some(({ name }) => name === scenario.name);
+    const defineSlowTest = isInRelease ? itBeforeRelease : itWeekly;
+    const defineTest = scenario.core ? it : defineSlowTest;
 
     defineTest(`meets its targets: ${scenario.name}`, async () => {
       const report = await runScenario(scenario, testbed);

@@ -170,6 +170,13 @@ describe("planAdoption", () => {
     }
   });
 
+  it("names the setting that opens a closed API port", () => {
+    const config = nodeConfig({ http: { port: undefined, exposed: false } });
+    const { limits } = planAgentsOnly(cluster({ acls: true, config }));
+
+    match(limits.join("\n"), /the servers' HTTP port is closed\. Set `ports \{ http = 8500 \}` on every server/);
+  });
+
   it("offers no tokens in a secondary datacenter, whether or not its API is usable", () => {
     for (const exposed of [true, false]) {
       const config = nodeConfig({ primaryDatacenter: "east", http: { port: 8500, exposed } });
