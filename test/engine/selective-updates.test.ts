@@ -122,7 +122,11 @@ describe("a selective update", function () {
     configure([16], { ...agents, exportSecrets: false, monitoring: { namespace: "gone", scrape: false } });
     deleteInstance(project, "consul-2");
 
+    // Even a rejected update adds the component of the stored outputs. 0.9.0 prints the same error, and does not.
+    project.saveDeployment();
     const error = await project.expectFailure(`${project.up} --refresh`);
+    project.restoreDeployment();
+
     const [, command] = /the namespace gone [^]*To repair a server.*`(.*)`/.exec(error) ?? [];
     ok(command, error);
     await project.expectSuccess(`${command} --yes --non-interactive`);
