@@ -7,9 +7,9 @@ import { programDir } from "../../cli/project/paths";
 import { checkOutOrSkip, Project, requirePulumi } from "../support/engine/project";
 import { formatStackInit } from "../support/engine/vault";
 import { expectRejection, exportResources, repairState } from "../support/engine/rejection";
-import { itInFullRun } from "../support/runner/scope";
 import { applyChange, Change } from "../support/program/setting-changes";
 import { useCleanupsPerTest } from "../support/runner/cleanup";
+import { itWeekly } from "../support/runner/scope";
 import { createTempDir } from "../support/runner/temp-dir";
 
 const holdsData = /:(Namespace|PersistentVolumeClaim|EcsDisk|Instance)$/;
@@ -83,17 +83,17 @@ describe("a stack of an earlier release", function () {
     return assertRepairable(this, "dev", agentsOnly, { "cluster.namespace": "other" });
   });
 
-  itInFullRun("keeps the volume claims that 0.3.0 has half replaced", function () {
+  itWeekly("keeps the volume claims that 0.3.0 has half replaced", function () {
     const base = { "servers.storage.keep": false, backups: undefined };
     return assertRepairable(this, "dev", base, { "servers.storage.class": "other" });
   });
 
-  itInFullRun("keeps the data disks that 0.3.0 has half replaced", function () {
+  itWeekly("keeps the data disks that 0.3.0 has half replaced", function () {
     return assertRepairable(this, "prod-servers", {}, { "servers.dataDisk.kmsKeyId": "other" });
   });
 
   for (const release of ["5c2ef59b", "0c71f1e", "d12c139"]) {
-    itInFullRun(`is guarded in the update that upgrades it from ${release}`, async function () {
+    itWeekly(`is guarded in the update that upgrades it from ${release}`, async function () {
       const undo = await deploy(this, release, "dev", {});
       load(programDir);
 

@@ -4,61 +4,24 @@ import { Project, requirePulumi } from "../support/engine/project";
 import { formatStackInit } from "../support/engine/vault";
 import { readRegion, setInstanceStatus, updateRegion } from "../support/engine/region";
 import { expectRejection, repairState } from "../support/engine/rejection";
-import { itInFullRun } from "../support/runner/scope";
 import { applyChange, Change } from "../support/program/setting-changes";
 import { useCleanups } from "../support/runner/cleanup";
+import { itWeekly } from "../support/runner/scope";
 
-/** A change, and its error. CI runs one of each kind of guard that no other file covers. */
-const rejections: Readonly<Record<string, readonly [change: Change, error: RegExp, scope?: "full"]>> = {
-  "another namespace": [{ "cluster.namespace": "other" }, /add namespace to/],
-  "the pull secret": [
-    { registryCredentials: undefined, imagePullSecrets: ["consul-registry"] },
-    /names the Secret consul-registry, which this stack created/,
-    "full",
-  ],
-  "its own servers as existing ones": [
-    { servers: { platform: "existing", addresses: ["10.18.190.28"] }, backups: undefined },
-    /servers.addresses names the server 10.18.190.28/,
-    "full",
-  ],
+/** One change for each kind of guard. test/unit/settings/deployment-record.test.ts has the record's other conflicts. */
+const rejections: Readonly<Record<string, readonly [change: Change, error: RegExp]>> = {
   "other existing servers": [
     { servers: { platform: "existing", addresses: ["10.99.0.1"] }, backups: undefined },
     /last update: ECS disks; now: no managed servers\).*add server-volumes to/,
-  ],
-  "the servers of another stack": [
-    { servers: undefined, backups: undefined, serversStack: "organization/consul/other" },
-    /add server-volumes to/,
-    "full",
-  ],
-  "server pods": [{ servers: { platform: "kubernetes" }, backups: undefined }, /add server-volumes to/, "full"],
-  "local servers": [
-    {
-      environment: "local",
-      servers: { platform: "local", nodes: [1, 2, 3].map((i) => ({ name: `s${i}`, address: `127.0.0.${i}` })) },
-      ...Object.fromEntries(
-        ["agents", "alerts", "backups", "cluster", "dns", "machines", "maintenance", "registryCredentials"].map(
-          (key) => [key, undefined],
-        ),
-      ),
-    },
-    /add server-volumes to/,
-    "full",
-  ],
-  "another KMS key": [
-    { "servers.dataDisk.kmsKeyId": "other" },
-    /cannot change the zone, system disk category or/,
-    "full",
   ],
   "a skipped step of a rotation": [{ certificates: { caGeneration: 2 } }, /no node trusts CA generation 2 yet/],
   "a subscription with another type": [
     { "servers.subscription": { months: 1 }, "servers.instanceType": "ecs.g7.xlarge", "certificates.serverDays": 300 },
     /new type without the subscription/,
-    "full",
   ],
   "the removal of an advertised cache": [
     { agents: { leaveOnStop: true } },
-    /would remove the node-local cache/,
-    "full",
+    /would remove the node-local cache .* advertise: false/,
   ],
 };
 
@@ -89,18 +52,19 @@ describe("a change that would delete an object in use", function () {
     const setPassword = "pulumi config set --secret --path consul:registryCredentials.password example";
     await project.expectSuccess(`${formatStackInit("prod-servers")} && ${setPassword} && ${project.up}`);
     deployed = readFileSync(project.stackFile);
+    project.saveDeployment();
   });
 
-  afterEach(() => writeFileSync(project.stackFile, deployed));
+  afterEach(() => project.restoreDeployment());
 
-  for (const [name, [change, error, scope]] of Object.entries(rejections)) {
-    (scope === "full" ? itInFullRun : it)(`is rejected before anything changes: ${name}`, async () => {
+  for (const [name, [change, error]] of Object.entries(rejections)) {
+    it(`is rejected before anything changes: ${name}`, async () => {
       project.editConfig((config) => applyChange(config, change));
       await expectRejection(project, error);
     });
   }
 
-  itInFullRun("is rejected before anything changes: another log store, which only the servers can tell", async () => {
+  it("is rejected before anything changes: another log store, which only the servers can tell", async () => {
     updateRegion(
       project.regionFile,
       (region) => void (region.scriptOutputs = { "remote/diagnostics/log-store.sh": "wal" }),
@@ -116,17 +80,13 @@ describe("a change that would delete an object in use", function () {
   });
 
   for (const flags of ["--continue-on-error", "--parallel 1"]) {
-    itInFullRun(`is rejected with ${flags}`, async () => {
+    itWeekly(`is rejected with ${flags}`, async () => {
       project.editConfig((config) => applyChange(config, { "cluster.namespace": "other" }));
       await expectRejection(project, /add namespace to/, { flags, inPreview: false });
     });
   }
 
-  it("leaves nothing to do once it is undone", async () => {
-    await project.expectSuccess(`${project.up} --expect-no-changes`);
-  });
-
-  itInFullRun("rolls back a move that has failed halfway only after a repair of the state", async () => {
+  itWeekly("rolls back a move that has failed halfway only after a repair of the state", async () => {
     const confirm = (): void => configure({ "consul:gate": { allowDeletion: ["namespace"] } });
     const setServerStatus = (status: "Running" | "Stopped"): void => {
       const [id = ""] = Object.keys(readRegion(project.regionFile).instances);
@@ -149,6 +109,14 @@ describe("a change that would delete an object in use", function () {
     await project.expectSuccess("pulumi preview --expect-no-changes");
   });
 
+  it("leaves nothing to do once it is undone", async () => {
+    project.editConfig((config) => applyChange(config, { "cluster.namespace": "other" }));
+    await expectRejection(project, /add namespace to/, { inPreview: true });
+
+    writeFileSync(project.stackFile, deployed);
+    await project.expectSuccess(`${project.up} --expect-no-changes`);
+  });
+
   it("deletes the CoreDNS patch and the nodes' rules only once that is confirmed", async () => {
     const objects = /ConfigMapPatch|nodes-gossip/;
     project.editConfig((config) => applyChange(config, { dns: undefined, "servers.nodeSecurityGroupId": undefined }));
@@ -161,7 +129,18 @@ describe("a change that would delete an object in use", function () {
     doesNotMatch(await project.expectSuccess("pulumi stack export"), objects);
   });
 
-  itInFullRun("accepts objects with other names, as the errors advise", async () => {
+  it("removes the node-local cache after an update that stops advertising it", async () => {
+    const cache = /DaemonSet::consul-cache/;
+    configure({ "consul:agents": { cache: { enabled: true, advertise: false } } });
+    await project.expectSuccess(project.up);
+    match(await project.expectSuccess("pulumi stack export"), cache);
+
+    configure({ "consul:agents": {} });
+    await project.expectSuccess(project.up);
+    doesNotMatch(await project.expectSuccess("pulumi stack export"), cache);
+  });
+
+  it("accepts objects with other names, as the errors advise", async () => {
     configure({ "consul:registryCredentials": undefined, "consul:imagePullSecrets": ["theirs"] });
     setRole("theirs");
 
@@ -169,17 +148,7 @@ describe("a change that would delete an object in use", function () {
     doesNotMatch(await project.expectSuccess("pulumi stack export"), /Secret::consul-registry"|ram\/role:Role::/);
   });
 
-  itInFullRun("accepts an older version once every instance has been deleted", async () => {
-    configure({ "consul:version": "1.21.5" });
-    await expectRejection(project, /cannot downgrade Consul/);
-
-    updateRegion(project.regionFile, ({ instances }) => {
-      for (const id of Object.keys(instances)) Reflect.deleteProperty(instances, id);
-    });
-    await project.expectSuccess(`${project.up} --refresh`);
-  });
-
-  itInFullRun("is rejected before anything changes: the end of a migration that would cut off a node", async () => {
+  it("is rejected before anything changes: the end of a migration that would cut off a node", async () => {
     const legacyAgent = "member\tvm-1\t10.18.0.1\t1\tnode\tother";
     configure({ "consul:migration": { tls: "use" } });
     await project.expectSuccess(project.up);

@@ -7,7 +7,7 @@ import { previewOperations } from "../support/engine/steps";
 import { formatStackInit } from "../support/engine/vault";
 import { readClusterArgs } from "../support/program/cluster-args";
 import { useCleanupsPerTest } from "../support/runner/cleanup";
-import { isFullRun, itInFullRun } from "../support/runner/scope";
+import { isWeeklyRun, itWeekly } from "../support/runner/scope";
 
 const addresses = ["10.99.0.1", "10.99.0.2", "10.99.0.3"];
 
@@ -68,7 +68,7 @@ describe("a program with resources of its own, named like the cluster's", functi
       operations.filter(([name, steps]) => name.includes("legacy") && steps.some((step) => step !== "same")),
       [],
     );
-    if (isFullRun) await project.expectSuccess(withoutExport(project, project.up));
+    if (isWeeklyRun) await project.expectSuccess(withoutExport(project, project.up));
   }
 
   const common = {
@@ -85,18 +85,18 @@ describe("a program with resources of its own, named like the cluster's", functi
   };
 
   for (const [place, parent] of Object.entries(parents)) {
-    (parent === "undefined" ? it : itInFullRun)(`upgrades from 0.3.0 with existing servers ${place}`, function () {
+    (parent === "undefined" ? it : itWeekly)(`upgrades from 0.3.0 with existing servers ${place}`, function () {
       return assertUpgradable(this, existingServers, parent);
     });
   }
 
-  itInFullRun("upgrades from 0.3.0 with servers on ECS", function () {
+  itWeekly("upgrades from 0.3.0 with servers on ECS", function () {
     const args = readClusterArgs("prod-servers");
     const servers = { ...args.servers, nodeSecurityGroupId: undefined, roleName: "theirs" };
     return assertUpgradable(this, { ...args, ...common, servers }, "cluster");
   });
 
-  itInFullRun("upgrades from 0.3.0 with server pods", function () {
+  itWeekly("upgrades from 0.3.0 with server pods", function () {
     return assertUpgradable(this, { ...common, environment: "dev", servers: { platform: "kubernetes" } }, "undefined");
   });
 });

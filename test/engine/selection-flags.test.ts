@@ -11,7 +11,7 @@ import { formatStackInit } from "../support/engine/vault";
 import { applyChange, Change } from "../support/program/setting-changes";
 import { twoClusters } from "../support/program/setting-classes";
 import { useCleanups } from "../support/runner/cleanup";
-import { itInFullRun } from "../support/runner/scope";
+import { itWeekly } from "../support/runner/scope";
 
 interface Deployment {
   /** Turns off Pulumi's own protection. */
@@ -19,7 +19,7 @@ interface Deployment {
   /** The types of the resources that hold data. */
   readonly dataKinds: readonly string[];
   readonly changes: Readonly<Record<string, readonly [Change, RegExp]>>;
-  /** The titles that CI runs. */
+  /** The titles of the release tier, which has each flag once. */
   readonly samples: readonly string[];
 }
 
@@ -42,7 +42,14 @@ const deployments: Readonly<Record<string, Deployment>> = {
       "another CA": [{ "certificates.caGeneration": 2 }, /no node trusts CA generation 2 yet/],
       "existing servers": [existingServers, /add server-volumes to/],
     },
-    samples: ["another KMS key, --target", "other names, --replace, without export"],
+    samples: [
+      "another KMS key, --target",
+      "another zone, --target-dependents",
+      "another VPC, --exclude",
+      "existing servers, --exclude-dependents",
+      "other names, --replace, without export",
+      "another CA, --target-replace",
+    ],
   },
   dev: {
     base: { "cluster.context": "test", "servers.storage.keep": false },
@@ -121,7 +128,7 @@ for (const [stack, { base, dataKinds, changes, samples }] of Object.entries(depl
         for (const canExport of [true, false]) {
           const title = `${name}, ${selection}${canExport ? "" : ", without export"}`;
 
-          (samples.includes(title) ? it : itInFullRun)(`is rejected before anything changes: ${title}`, async () => {
+          (samples.includes(title) ? it : itWeekly)(`is rejected before anything changes: ${title}`, async () => {
             const command = `${project.up} ${flags}`;
             configure(change);
 
@@ -135,7 +142,7 @@ for (const [stack, { base, dataKinds, changes, samples }] of Object.entries(depl
 
     const [firstChange = {}, firstError = /^$/] = Object.values(changes)[0] ?? [];
 
-    itInFullRun("is rejected by the preview of a targeted update, without export", async () => {
+    itWeekly("is rejected by the preview of a targeted update, without export", async () => {
       configure(firstChange);
       const preview = `pulumi preview ${listSelections(dataKinds)["--target"]}`;
 
@@ -143,7 +150,7 @@ for (const [stack, { base, dataKinds, changes, samples }] of Object.entries(depl
     });
 
     if (stack === "prod-servers") {
-      itInFullRun("is rejected with --target for a server in gate.skip, if quorum depends on it", async () => {
+      it("is rejected with --target for a server in gate.skip, if quorum depends on it", async () => {
         const [, secondServer = ""] = Object.keys(readRegion(project.regionFile).instances);
         configure({ "servers.nodes.0.zone": "cn-shanghai-b", "gate.skip": ["consul-1"] });
 
@@ -156,14 +163,14 @@ for (const [stack, { base, dataKinds, changes, samples }] of Object.entries(depl
       });
     }
 
-    (stack === "dev" ? it : itInFullRun)("does not block a harmless update, without export", async () => {
+    (stack === "dev" ? it : itWeekly)("does not block a harmless update, without export", async () => {
       configure({ "gossip.alsoAccepted": [2] });
 
       doesNotMatch(await project.expectSuccess(withoutExport(project, project.up)), /cannot read the state/);
     });
 
     if (stack === "dev") {
-      itInFullRun("is rejected if it reverts a confirmed change that a targeted update has applied", async () => {
+      it("is rejected if it reverts a confirmed change that a targeted update has applied", async () => {
         configure({ "servers.storage.class": "other", "gate.allowDeletion": ["server-volumes"] });
         await project.expectSuccess(`${project.up} --target '**:PersistentVolumeClaim::*'`);
         writeFileSync(project.stackFile, deployedSettings);
@@ -172,7 +179,7 @@ for (const [stack, { base, dataKinds, changes, samples }] of Object.entries(depl
       });
     }
 
-    itInFullRun("does not block a destroy", async () => {
+    (stack === "dev" ? it : itWeekly)("does not block a destroy", async () => {
       configure(firstChange);
       const destroy = `${project.destroy} --exclude-protected`;
 

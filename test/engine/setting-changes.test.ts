@@ -1,6 +1,6 @@
 // Deploys each change on the same deployed stack, without the protection of `environment: prod`. Advice that needs a
 // live cluster is followed where its error is tested: gate.skip in ecs-servers and lost-server, the namespace in
-// cluster-changes, the cache in node-cache, and tokens, migration and contents in the local suite.
+// cluster-changes, the cache in hand-over, and tokens, migration and contents in the local suite.
 import { deepEqual, match, ok } from "assert/strict";
 import { writeFileSync } from "fs";
 import { Project, requirePulumi } from "../support/engine/project";
@@ -9,6 +9,7 @@ import { expectRejection } from "../support/engine/rejection";
 import { applyChange, Change, listHarmfulDeletions, Resource, turnOffs } from "../support/program/setting-changes";
 import { guardedChanges, twoClusters } from "../support/program/setting-classes";
 import { useCleanups } from "../support/runner/cleanup";
+import { describeWeekly, itWeekly } from "../support/runner/scope";
 
 type Stack = "prod" | "dev";
 
@@ -67,8 +68,11 @@ const procedures: Readonly<Record<string, readonly Step[]>> = {
   ],
 };
 
+/** The guarded changes and procedures of the release tier. Quick tests have the decisions about the others. */
+const samples = ["gossip.existingKey", "a new gossip key"];
+
 for (const stack of ["prod", "dev"] as const) {
-  describe(`changing the settings of the deployed ${stack} stack`, function () {
+  (stack === "prod" ? describe : describeWeekly)(`changing the settings of the deployed ${stack} stack`, function () {
     this.timeout(900_000);
     let project: Project;
     const defer = useCleanups();
@@ -121,16 +125,20 @@ for (const stack of ["prod", "dev"] as const) {
       // The fake cluster has no API server that could show that no pod uses the tokens.
       const confirmation = "apps" in change || "logins" in change ? { "gate.allowDeletion": ["app-tokens"] } : {};
 
-      it(`deletes nothing that is needed to turn off ${Object.keys(change).join(", ")}`, () =>
-        runStep([{ ...change, ...confirmation }]));
+      itWeekly(`deletes nothing that is needed to turn off ${Object.keys(change).join(", ")}`, () =>
+        runStep([{ ...change, ...confirmation }]),
+      );
     }
 
     for (const step of advice[stack]) {
-      it(`is safe to follow the advice about ${Object.keys(step[0]).join(", ")}`, () => runStep(step));
+      itWeekly(`is safe to follow the advice about ${Object.keys(step[0]).join(", ")}`, () => runStep(step));
     }
 
     for (const step of guardedChanges[stack]) {
-      it(`is rejected before anything changes: ${Object.keys(step[0]).join(", ")}`, () => runStep(step));
+      const settings = Object.keys(step[0]).join(", ");
+      (samples.includes(settings) ? it : itWeekly)(`is rejected before anything changes: ${settings}`, () =>
+        runStep(step),
+      );
     }
 
     it("moves to another namespace once that is confirmed", async () => {
@@ -141,7 +149,7 @@ for (const stack of ["prod", "dev"] as const) {
     });
 
     for (const [name, steps] of Object.entries(stack === "prod" ? procedures : {})) {
-      it(`succeeds by following the errors about ${name}`, async () => {
+      (samples.includes(name) ? it : itWeekly)(`succeeds by following the errors about ${name}`, async () => {
         for (const step of steps) await runStep(step);
       });
     }

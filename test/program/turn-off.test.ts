@@ -1,4 +1,4 @@
-// Compares a committed stack before and after a change of its settings. The full run also deploys each change, in
+// Compares a committed stack before and after a change of its settings. The weekly run also deploys each change, in
 // test/engine/setting-changes.test.ts.
 import { deepEqual, notDeepEqual } from "assert/strict";
 import { runFixture } from "../../cli/offline/fixtures";
