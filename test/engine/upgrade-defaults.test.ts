@@ -17,6 +17,7 @@ import { startFakeForge } from "../support/fakes/forge";
 import { readProjectFile } from "../support/project/project-files";
 import { readStatefulResources, unprotectNewStashes } from "../support/released/stateful";
 import { useCleanups } from "../support/runner/cleanup";
+import { describeWeekly, isWeeklyRun, itWeekly } from "../support/runner/scope";
 import { useTempDir } from "../support/runner/temp-dir";
 
 const release = "210f34ed";
@@ -33,6 +34,7 @@ interface Case {
   readonly change?: ConfigTree;
   readonly isComponent?: boolean;
   readonly missing: readonly string[];
+  readonly isWeekly?: boolean;
 }
 
 const cases: readonly Case[] = [
@@ -41,6 +43,7 @@ const cases: readonly Case[] = [
     title: "the stack file from `init`",
     readStackFile: (source) => readProjectFile(initStackFile, source),
     missing: [],
+    isWeekly: true,
   },
   {
     title: "a ConsulCluster without a version, with an application",
@@ -70,8 +73,10 @@ function parseWithoutHookSource(apps: string): unknown {
   );
 }
 
-for (const { title, readStackFile, change, isComponent, missing } of cases) {
-  describe(`${title}, deployed with ${release},`, function () {
+for (const { title, readStackFile, change, isComponent, missing, isWeekly } of cases) {
+  const itUnlessComponent = isComponent ? itWeekly : it;
+
+  (isWeekly ? describeWeekly : describe)(`${title}, deployed with ${release},`, function () {
     this.timeout("20m").bail(true);
     const directory = useTempDir();
     const defer = useCleanups();
@@ -197,7 +202,7 @@ for (const { title, readStackFile, change, isComponent, missing } of cases) {
       });
     }
 
-    it("passes the check of the pull request that upgrades it", async () => {
+    itUnlessComponent("passes the check of the pull request that upgrades it", async () => {
       const forge = await startFakeForge();
       defer(() => forge.stop());
       install(programDir);
@@ -219,10 +224,10 @@ for (const { title, readStackFile, change, isComponent, missing } of cases) {
       await expectUnchangedAfterUpdate();
 
       deepEqual(await listExportedSecrets(), []);
-      await project.expectSuccess(`${project.up} --expect-no-changes`);
+      if (isWeeklyRun) await project.expectSuccess(`${project.up} --expect-no-changes`);
     });
 
-    it("is rolled back by the runbook in the same way", async () => {
+    itUnlessComponent("is rolled back by the runbook in the same way", async () => {
       config = mergeConfig(readRollbackSettings(), config);
       install(source);
       await unprotectNewStashes(runPulumi, stack);
@@ -232,7 +237,7 @@ for (const { title, readStackFile, change, isComponent, missing } of cases) {
     });
 
     if (missing.length > 0) {
-      it("takes a snapshot before a Consul upgrade, also without a schedule", async () => {
+      itUnlessComponent("takes a snapshot before a Consul upgrade, also without a schedule", async () => {
         config = { ...config, "consul:version": isComponent ? "2.1.1" : "2.1.2", "consul:backups": { enabled: false } };
         install(programDir);
         await project.expectSuccess(project.up);

@@ -8,14 +8,17 @@ import { formatStackInit } from "../support/engine/vault";
 import { drainLog } from "../support/engine/region";
 import { previousRelease, releases } from "../support/released/commits";
 import { readStatefulResources } from "../support/released/stateful";
-import { describeInFullRun, itInFullRun } from "../support/runner/scope";
+import { itBeforeRelease, itWeekly } from "../support/runner/scope";
 import { useTempDir } from "../support/runner/temp-dir";
 
 // A stack that an earlier release deployed upgrades with a single `pulumi up`. The earlier releases come from the git
 // history. They run with this checkout's node_modules, since they use the same Pulumi versions.
 
-/** The first of these defines the first format of stored data. Other releases are left to the full run. */
+/** The first of these defines the first format of stored data. */
 const coreReleases = ["7557ffd", previousRelease];
+
+/** These have no format of stored data that another release in the list lacks. */
+const weeklyReleases = ["d12c139", "7216899b"];
 
 /** Entries of the region's log that neither stop an instance nor restart Consul. */
 const nonDisruptiveEvent =
@@ -70,7 +73,7 @@ describe("upgrading a stack from an earlier release", function () {
   }
 
   // test/e2e/upgrade.test.ts does this on real nodes, and runs `verify`.
-  itInFullRun(
+  itBeforeRelease(
     "keeps everything stateful in the stack that `init` of the previous release writes, with an application",
     async function () {
       const before = { "consul:cluster": { context: "fake" } };
@@ -96,10 +99,12 @@ describe("upgrading a stack from an earlier release", function () {
   });
 
   for (const { commit, description } of releases) {
-    const describeRelease = coreReleases.includes(commit) ? describe : describeInFullRun;
+    const isCore = coreReleases.includes(commit);
+    const itOutsideCi = weeklyReleases.includes(commit) ? itWeekly : itBeforeRelease;
+    const [itOnEcs, itOnKubernetes] = isCore ? [it, it] : [itOutsideCi, itWeekly];
 
-    describeRelease(`${commit}, ${description}`, () => {
-      it("keeps ECS instances, disks and keys, and only reloads the servers", async function () {
+    describe(`${commit}, ${description}`, () => {
+      itOnEcs("keeps ECS instances, disks and keys, and only reloads the servers", async function () {
         const events = await deployAndUpgrade(this, commit, "prod-servers");
 
         // The servers of the previous release may need no change.
@@ -110,7 +115,7 @@ describe("upgrading a stack from an earlier release", function () {
         );
       });
 
-      it("keeps volume claims and keys on Kubernetes, in the middle of a rotation", async function () {
+      itOnKubernetes("keeps volume claims and keys on Kubernetes, in the middle of a rotation", async function () {
         await deployAndUpgrade(this, commit, "dev", {
           before: { "consul:certificates": { caGeneration: 1, caAlsoTrusted: [2] } },
           after: { "consul:certificates": { caGeneration: 2, caAlsoTrusted: [1] } },
