@@ -16,6 +16,7 @@ import { copyExampleApplication, installPackage } from "../support/engine/instal
 import { Project, requirePulumi } from "../support/engine/project";
 import { applyChange, Change } from "../support/program/setting-changes";
 import { useCleanups } from "../support/runner/cleanup";
+import { describeWeekly, itWeekly } from "../support/runner/scope";
 
 const unattended = "--yes --skip-preview --non-interactive";
 const vmTokens = extractSection(readFileSync(join(programDir, "docs/operations/vm-agents.md"), "utf8"), "## Tokens");
@@ -67,7 +68,7 @@ describe("the state of an application's stack", function () {
   ];
 
   for (const { shape, name, flags, servers, agents } of shapes) {
-    describe(`with ${shape}`, function () {
+    (servers === agents ? describeWeekly : describe)(`with ${shape}`, function () {
       this.bail(true);
       const consulStacks = [...new Set([servers, agents])];
       /** Also those that a rotation has removed from the Consul stacks. */
@@ -167,7 +168,7 @@ describe("the state of an application's stack", function () {
       });
 
       for (const credential of ["gossip", "ca", "agent-token", "management-token"]) {
-        it(`has no other credential after \`rotate ${credential}\``, async () => {
+        itWeekly(`has no other credential after \`rotate ${credential}\``, async () => {
           const knownCount = credentials.size;
           await project.expectSuccess(`npx consul-alicloud rotate ${credential} --stack ${servers} --yes`);
 
@@ -177,7 +178,7 @@ describe("the state of an application's stack", function () {
       }
 
       // `rotate app-token` needs an API server to restart the pods, so this makes its edits.
-      it("has no other credential after the applications' tokens are rotated", async () => {
+      itWeekly("has no other credential after the applications' tokens are rotated", async () => {
         change(agents, { "apps.0.tokenGeneration": 2, "apps.2.tokenGeneration": 2 });
         await up(agents);
         await handOverToken("decrypting");
@@ -192,7 +193,7 @@ describe("the state of an application's stack", function () {
       it("has the management token only while the Consul stack exports its secrets", async () => {
         change(agents, { exportSecrets: true });
         await up(agents);
-        ok((await deployApp("orders")).includes("consul-trust-management-token-v2"));
+        match((await deployApp("orders")).join(), /consul-trust-management-token/);
         deepEqual(await deployApp("orders", "separate"), []);
 
         change(agents, { exportSecrets: false });

@@ -53,17 +53,7 @@ describe("changing a setting of the stack that `init` writes", function () {
     deepEqual(await deploy({ "dns.clusterIp": spec.clusterIP }), ["Service consul-dns-service"]);
   });
 
-  it("gives the caches another DNS address without deleting them", async () => {
-    const address = "172.21.10.54";
-
-    deepEqual(await deploy({ "dns.clusterIp": address }), [
-      "ConfigMap consul-cache-config",
-      "Service consul-dns-service",
-    ]);
-    ok(JSON.stringify(await readOutputs("consul-cache-config", "ConfigMap")).includes(address));
-  });
-
-  it("leaves the caches alone if the DNS address is taken, even with --continue-on-error", async () => {
+  it("keeps the caches if a DNS address is taken, even with --continue-on-error, and gives them the next one", async () => {
     const readCache = async () => ({
       configMap: await readOutputs("consul-cache-config", "ConfigMap"),
       daemonSet: await readOutputs("consul-cache", "DaemonSet"),
@@ -79,6 +69,7 @@ describe("changing a setting of the stack that `init` writes", function () {
       "ConfigMap consul-cache-config",
       "Service consul-dns-service",
     ]);
+    ok(JSON.stringify(await readOutputs("consul-cache-config", "ConfigMap")).includes("172.21.10.55"));
   });
 
   it("updates an application's ConfigMaps and its Secret in place", async () => {

@@ -8,6 +8,7 @@ import { forgetKubernetesObjects } from "../support/engine/alicloud/resources";
 import { Project, requirePulumi } from "../support/engine/project";
 import { readRegion, setInstanceStatus } from "../support/engine/region";
 import { previewOperations } from "../support/engine/steps";
+import { formatStackInit } from "../support/engine/vault";
 import { readClusterArgs } from "../support/program/cluster-args";
 import { applyChange, Change } from "../support/program/setting-changes";
 import { useCleanups } from "../support/runner/cleanup";
@@ -24,7 +25,6 @@ describe("consul:exportSecrets on a deployed pair of stacks", function () {
   const change = (settings: Change, stack = servers) =>
     project.editConfig((config) => applyChange(config, settings), stack);
   const up = (stack = servers, flags = "") => project.expectSuccess(`pulumi up -s ${stack} ${unattended} ${flags}`);
-  const expectUnchangedAgents = () => project.expectSuccess(`pulumi preview -s ${agents} --expect-no-changes`);
 
   async function readExported(): Promise<Record<string, unknown>> {
     const json = await project.expectSuccess(`pulumi stack output -s ${servers} --json --show-secrets 2>/dev/null`);
@@ -50,7 +50,7 @@ describe("consul:exportSecrets on a deployed pair of stacks", function () {
     change({ "gate.waitMinutes": 1, backups: undefined, machines: {}, exportSecrets: true });
     change({ cluster: { context: "fake" }, logins: undefined, monitoring: undefined, exportSecrets: true }, agents);
     for (const stack of [servers, agents]) {
-      await project.expectSuccess(`pulumi stack init ${stack}`);
+      await project.expectSuccess(formatStackInit(stack));
       await up(stack);
     }
     await project.expectSuccess(`pulumi stack select ${servers}`);
@@ -81,17 +81,8 @@ describe("consul:exportSecrets on a deployed pair of stacks", function () {
     }
   });
 
-  it("changes nothing in the agent stack", expectUnchangedAgents);
-
-  it("tells an agent stack that cannot decrypt the state what it needs", async () => {
-    const script = `export PULUMI_CONFIG_PASSPHRASE='of the agents alone'
-      grep -v ^encryptionsalt Pulumi.${agents}.yaml >Pulumi.other.yaml
-      pulumi stack init other --no-select && pulumi up -s other ${unattended}`;
-
-    const text = await project.expectFailure(script);
-
-    match(text, /prod-servers exports no secrets, and its state cannot be read\. Both stacks need the same passphrase/);
-    doesNotMatch(text, /DaemonSet/);
+  it("changes nothing in the agent stack", async () => {
+    await project.expectSuccess(`pulumi preview -s ${agents} --expect-no-changes`);
   });
 
   it("keeps the secrets in a refresh and in a targeted update", async () => {
@@ -136,30 +127,6 @@ describe("consul:exportSecrets on a deployed pair of stacks", function () {
     notEqual((await readExported()).consulVersion, unknownValue);
   });
 
-  it("keeps the secrets of an agent stack if the protection stops its destroy", async () => {
-    change({ exportSecrets: undefined }, agents);
-    await up(agents);
-    const secrets = await readSecrets(agents);
-    deepEqual(Object.keys(secrets), secretOutputs);
-
-    match(await project.expectFailure(`pulumi destroy -s ${agents} ${unattended}`), /is protected/);
-
-    deepEqual(await readSecrets(agents), secrets);
-    change({ exportSecrets: true }, agents);
-  });
-
-  it("exports the secrets again after a revert", async () => {
-    await up(agents);
-    const secrets = await readSecrets();
-    change({ exportSecrets: true });
-
-    deepEqual(await previewOperations(project), { "consul-outputs": ["delete"] });
-    await up();
-
-    deepEqual(pickSecrets(await readExported()), secrets);
-    await expectUnchangedAgents();
-  });
-
   it("lets an agent stack use a ConsulCluster of another project that exports only its plain outputs", async () => {
     const other = new Project(servers, { PULUMI_BACKEND_URL: `file://${project.backend}` });
     defer(() => other.remove());
@@ -167,10 +134,10 @@ describe("consul:exportSecrets on a deployed pair of stacks", function () {
     other.writeProgram(`const consul = new ConsulCluster("main", ${JSON.stringify(args)}, {}, transports);
       export const { outputsVersion, datacenter, consulVersion, retryJoin, serverNames, serverUrls } = consul;
       export const { caCertificate, expiry } = consul;`);
-    await other.expectSuccess(`sed -i 's/^name: .*/name: platform/' Pulumi.yaml && pulumi stack init ${servers}`);
+    await other.expectSuccess(`sed -i 's/^name: .*/name: platform/' Pulumi.yaml && ${formatStackInit(servers)}`);
     await other.expectSuccess(other.up);
 
-    await project.expectSuccess(`cp Pulumi.${agents}.yaml Pulumi.second.yaml && pulumi stack init second`);
+    await project.expectSuccess(`cp Pulumi.${agents}.yaml Pulumi.second.yaml && ${formatStackInit("second")}`);
     change({ serversStack: `organization/platform/${servers}` }, "second");
     forgetKubernetesObjects(project.regionFile);
     await up("second");

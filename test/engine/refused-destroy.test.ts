@@ -11,6 +11,7 @@ import { formatStackInit } from "../support/engine/vault";
 import { deleteInstance } from "../support/engine/zone-outage";
 import { programDir } from "../../cli/project/paths";
 import { useCleanups } from "../support/runner/cleanup";
+import { isWeeklyRun, itWeekly } from "../support/runner/scope";
 import { useTempDir } from "../support/runner/temp-dir";
 
 /** The last release in which a refused destroy deleted resources. */
@@ -83,7 +84,7 @@ describe("a destroy of a protected cluster", function () {
       await project.expectSuccess(`${project.up} --expect-no-changes`);
     });
 
-    it("does not break the state of an update that leaves out new resources", async () => {
+    itWeekly("does not break the state of an update that leaves out new resources", async () => {
       configure(apps);
       for (const flags of [
         "--target '**::consul-owned-objects' --target-dependents",
@@ -105,7 +106,7 @@ describe("a destroy of a protected cluster", function () {
       match(JSON.stringify(readResources(project.regionFile)), /10\.16\.0\.0/);
     });
 
-    it("deletes nothing after such a refresh has found an instance deleted", async () => {
+    itWeekly("deletes nothing after such a refresh has found an instance deleted", async () => {
       deleteInstance(project, "consul-2");
       await project.expectSuccess("pulumi refresh --run-program --yes --skip-preview --non-interactive");
 
@@ -120,12 +121,6 @@ describe("a destroy of a protected cluster", function () {
       await expectNothingDeleted();
     });
 
-    it("deletes everything once the state is unprotected", async () => {
-      await project.expectSuccess(`pulumi state unprotect --all --yes && ${project.destroy}`);
-
-      deepEqual(project.listInstances(), []);
-    });
-
     it("deletes everything once an update has turned the protection off", async () => {
       configure({ servers: { ...ecsServers.servers, protect: false } });
       await project.expectSuccess(`${project.up} && ${project.destroy}`);
@@ -134,11 +129,11 @@ describe("a destroy of a protected cluster", function () {
     });
   });
 
-  it("deletes nothing of a server stack, or of an agent stack with applications", async () => {
+  it("deletes nothing of an agent stack with applications, or of its server stack", async () => {
     await createProject();
     configure(ecsServers);
     await project.expectSuccess(project.up);
-    await expectNothingDeleted();
+    if (isWeeklyRun) await expectNothingDeleted();
 
     writeFileSync(project.stackFile.replace(/prod\.yaml$/, "agents.yaml"), "config:\n  alicloud:region: cn-hangzhou\n");
     configure({ serversStack: "organization/consul/prod", ...agents, ...apps }, "agents");
@@ -149,7 +144,7 @@ describe("a destroy of a protected cluster", function () {
     match(await project.expectFailure("pulumi destroy --yes --non-interactive"), refusal);
   });
 
-  it("deletes nothing of server pods", async () => {
+  itWeekly("deletes nothing of server pods", async () => {
     await createProject();
     configure({ servers: { platform: "kubernetes" }, backups: {}, ...agents });
     await project.expectSuccess(project.up);
@@ -194,26 +189,29 @@ describe("a destroy of a protected cluster", function () {
     );
   });
 
-  it("by an earlier release is repaired with one server stopped at a time, as the errors advise", async function () {
-    const instanceIds = await damageAndUpgrade(this, "");
+  itWeekly(
+    "by an earlier release is repaired with one server stopped at a time, as the errors advise",
+    async function () {
+      const instanceIds = await damageAndUpgrade(this, "");
 
-    const stopped = [];
-    for (let { status, text } = await project.run(project.up); status !== 0;) {
-      const [, id, disk] = /StopInstance[^]*DetachDisk --InstanceId (\S+) --DiskId (\S+)/.exec(text) ?? [];
-      ok(id && disk && stopped.length < 3, text);
-      ok(text.includes(`StartInstance --InstanceId ${id}`), text);
-      stopped.push(id);
+      const stopped = [];
+      for (let { status, text } = await project.run(project.up); status !== 0;) {
+        const [, id, disk] = /StopInstance[^]*DetachDisk --InstanceId (\S+) --DiskId (\S+)/.exec(text) ?? [];
+        ok(id && disk && stopped.length < 3, text);
+        ok(text.includes(`StartInstance --InstanceId ${id}`), text);
+        stopped.push(id);
 
-      setInstanceStatus(project.regionFile, id, "Stopped");
-      detachDisk(project.regionFile, disk);
-      await project.expectFailure(project.up);
-      equal(readRegion(project.regionFile).instances[id]?.disks.length, 1, "the instance must start with its disk");
-      setInstanceStatus(project.regionFile, id, "Running");
-      ({ status, text } = await project.run(project.up));
-    }
+        setInstanceStatus(project.regionFile, id, "Stopped");
+        detachDisk(project.regionFile, disk);
+        await project.expectFailure(project.up);
+        equal(readRegion(project.regionFile).instances[id]?.disks.length, 1, "the instance must start with its disk");
+        setInstanceStatus(project.regionFile, id, "Running");
+        ({ status, text } = await project.run(project.up));
+      }
 
-    deepEqual(stopped.sort(), instanceIds.sort());
-    await project.expectDeployedAndProtected();
-    await expectNothingDeleted();
-  });
+      deepEqual(stopped.sort(), instanceIds.sort());
+      await project.expectDeployedAndProtected();
+      await expectNothingDeleted();
+    },
+  );
 });

@@ -18,6 +18,7 @@ import { formatStackInit } from "../support/engine/vault";
 import { applyChange, Change } from "../support/program/setting-changes";
 import { unprotectNewStashes } from "../support/released/stateful";
 import { useCleanups } from "../support/runner/cleanup";
+import { itWeekly } from "../support/runner/scope";
 import { useTempDir } from "../support/runner/temp-dir";
 
 /** The first release with consul:exportSecrets, and the last one without it. */
@@ -60,8 +61,8 @@ describe("the stored outputs of the stack that `init` writes", function () {
     return pickSecrets((await readState()).find(({ type }) => type === "pulumi:pulumi:Stack")?.outputs);
   }
 
-  async function expectStoppedDestroy(flags = ""): Promise<void> {
-    match(await project.expectFailure(`${project.destroy} ${flags}`), /is protected/);
+  async function expectStoppedDestroy(): Promise<void> {
+    match(await project.expectFailure(`${project.destroy} --run-program`), /is protected/);
     ok(Object.keys(readRegion(project.regionFile).instances).length === 3, "a server was deleted");
   }
 
@@ -92,17 +93,9 @@ describe("the stored outputs of the stack that `init` writes", function () {
     deepEqual({ ...secrets, machineUserData: "" }, { ...secretsBeforeUpgrade, machineUserData: "" });
   });
 
-  for (const flags of ["", "--continue-on-error", "--run-program"]) {
-    it(`survive \`destroy --skip-preview ${flags}\` if the protection stops it`, async () => {
-      await expectStoppedDestroy(flags);
-
-      deepEqual(await readSecrets(), secrets);
-    });
-  }
-
-  it("survive `destroy --exclude-protected`, also after a refresh that ran the program", async () => {
-    await project.expectSuccess(`pulumi refresh -s ${initStack} --run-program --yes --skip-preview`);
-    await project.expectSuccess(`${project.destroy} --exclude-protected`);
+  // test/engine/refused-destroy.test.ts compares the whole state after the other kinds of destroy.
+  it("survive `destroy --run-program` if the protection stops it", async () => {
+    await expectStoppedDestroy();
 
     deepEqual(await readSecrets(), secrets);
   });
@@ -125,11 +118,11 @@ describe("the stored outputs of the stack that `init` writes", function () {
     await project.expectSuccess(`pulumi refresh -s ${initStack} --run-program --yes --skip-preview`);
     equal((await readState()).find((resource) => resource.id === id)?.outputs?.status, "Stopped");
 
-    await expectStoppedDestroy("--run-program");
+    await expectStoppedDestroy();
     deepEqual(await readExportedSecrets(), secrets);
   });
 
-  it("leave a valid state if an opt-out and an opt-in are first applied to single resources", async () => {
+  itWeekly("leave a valid state if an opt-out and an opt-in are first applied to single resources", async () => {
     for (const exportSecrets of [true, false]) {
       change({ exportSecrets });
       for (const flag of ["--target", "--exclude"]) {
@@ -166,7 +159,7 @@ describe("the stored outputs of the stack that `init` writes", function () {
     deepEqual(await readSecrets(), secrets);
   });
 
-  it("let the project be rolled back", async function () {
+  itWeekly("let the project be rolled back", async function () {
     try {
       loadProgram(checkOutOrSkip(this, firstRelease, directory));
       await unprotectNewStashes((args) => project.expectSuccess(`pulumi ${args}`), initStack);

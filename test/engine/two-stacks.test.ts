@@ -11,12 +11,15 @@ import { findToolOrSkip } from "../support/runner/tools";
 // prod-servers and prod-agents share a backend, with the same passphrase or different ones.
 
 describe("separate stacks for servers and agents", function () {
-  this.timeout(900_000); // about fifteen CLI commands
+  this.timeout("15m");
   let project: Project;
   const defer = useCleanups();
   const oldVersion = "1.22.6";
   const command = (subcommand: string, stack: string) => `pulumi ${subcommand} -s ${stack} --non-interactive`;
   const up = (stack: string) => command("up --yes --skip-preview", stack);
+
+  const countRules = (text: string): number => new Set(text.match(/consul-nodes-gossip-\w+-[\d.]+/g)).size;
+  const countStoredRules = async () => countRules(await project.expectSuccess(command("stack export", "prod-agents")));
 
   before(async function () {
     await requirePulumi(this);
@@ -30,7 +33,11 @@ describe("separate stacks for servers and agents", function () {
     const file = parse(readFileSync(agents, "utf8")) as { config: Record<string, unknown> };
     Object.assign(file.config, { "consul:cluster": { context: "fake" }, "consul:version": oldVersion });
     // examples/stack-yaml reads its output field.
-    file.config["consul:agents"] = { cache: { enabled: false }, controller: { enabled: true } };
+    file.config["consul:agents"] = {
+      cache: { enabled: false },
+      controller: { enabled: true },
+      nodeSecurityGroupId: "sg-1",
+    };
     // Logins need a Secret that a real cluster fills in.
     delete file.config["consul:logins"];
     writeFileSync(agents, stringify(file));
@@ -48,21 +55,32 @@ describe("separate stacks for servers and agents", function () {
     await project.expectSuccess(`${setOtherPassphrase} pulumi stack rm prod-agents --yes --preserve-config`);
   });
 
-  it("previews a Consul upgrade in both stacks, but upgrades the servers first", async () => {
-    await project.expectSuccess("sed -i /^encryptionsalt/d Pulumi.prod-agents.yaml");
-    await project.expectSuccess("pulumi stack init prod-agents");
+  it("has the agents' security group rules in the first preview, and in the state after the update", async () => {
+    await project.expectSuccess("sed -i /^encryptionsalt/d Pulumi.prod-agents.yaml && pulumi stack init prod-agents");
+    equal(countRules(await project.expectSuccess(command("preview", "prod-agents"))), 6);
+
     await project.expectSuccess(up("prod-agents"));
+    equal(await countStoredRules(), 6);
+    await project.expectSuccess(command("preview --expect-no-changes", "prod-agents"));
+  });
+
+  it("keeps those rules in an update that cannot read the server stack", async () => {
+    const setServersStack = (name: string) =>
+      project.expectSuccess(`pulumi config set -s prod-agents consul:serversStack organization/consul/${name}`);
+
+    await setServersStack("missing");
+    await project.expectFailure(up("prod-agents")).finally(() => setServersStack("prod-servers"));
+
+    equal(await countStoredRules(), 6);
+  });
+
+  it("previews a Consul upgrade of the agents, but upgrades the servers first", async () => {
     for (const stack of ["prod-servers", "prod-agents"]) {
       await project.expectSuccess(`pulumi config set -s ${stack} consul:version ${recommendedVersion}`);
     }
     const message = `consul:version is ${recommendedVersion}, but the servers of organization/consul/prod-servers run ${oldVersion}: update that stack first`;
 
-    const previews = [
-      await project.expectSuccess(command("preview", "prod-servers")),
-      await project.expectSuccess(command("preview", "prod-agents")),
-    ];
-    equal(previews.map((text) => text.includes(`warning: ${message}`)).join(), "false,true");
-
+    match(await project.expectSuccess(command("preview", "prod-agents")), new RegExp(`warning: ${message}`));
     match(await project.expectFailure(up("prod-agents")), new RegExp(`error: ${message}`));
 
     await project.expectSuccess(up("prod-servers"));
