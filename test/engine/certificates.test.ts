@@ -13,6 +13,7 @@ import { formatStackInit } from "../support/engine/vault";
 import { startCli } from "../support/local/local-project";
 import { applyChange } from "../support/program/setting-changes";
 import { useCleanups } from "../support/runner/cleanup";
+import { isWeeklyRun, itWeekly } from "../support/runner/scope";
 import { useTempDir } from "../support/runner/temp-dir";
 
 /** The last release that protected the CA's certificate as well as its key. */
@@ -54,11 +55,11 @@ describe("certificates in prod", function () {
     return project.expectSuccess(`pulumi preview --expect-no-changes --non-interactive ${flags}`);
   }
 
-  /** Runs an update, after which the preview must be empty. @returns the keys and certificates that it has changed */
+  /** @returns the keys and certificates that the update has changed */
   async function update(flags = ""): Promise<string[]> {
     const before = await readTlsIds(project);
     await project.expectSuccess(`${project.up} ${flags}`);
-    await expectEmptyPreview(flags);
+    if (isWeeklyRun) await expectEmptyPreview(flags);
 
     const after = await readTlsIds(project);
     return Object.keys({ ...before, ...after })
@@ -109,14 +110,14 @@ describe("certificates in prod", function () {
     useDeployedStack(protectingRelease);
     beforeEach(() => setDaysLeft(project, /-ca-1$/, -1));
 
-    it("are reissued with the same keys, and the CA can then be rotated", async () => {
+    it("are reissued with the same keys", async () => {
       await project.expectSuccess("pulumi preview --non-interactive");
       deepEqual(await update(), allCertificates);
 
-      await rotateCa();
+      if (isWeeklyRun) await rotateCa();
     });
 
-    it("reach the servers after an update that failed halfway", async () => {
+    itWeekly("reach the servers after an update that failed halfway", async () => {
       const [, second = ""] = Object.keys(readRegion(project.regionFile).instances);
       project.editConfig((config) => applyChange(config, { gate: { waitMinutes: 1 } }));
 
@@ -133,21 +134,25 @@ describe("certificates in prod", function () {
     useDeployedStack();
 
     for (const [setting, { from, to, changed }] of Object.entries(settingChanges)) {
-      it(`follow a change of ${setting}, and its revert with --refresh`, async () => {
-        if (from) await deploy(from);
+      (setting === "caDays" ? it : itWeekly)(
+        `follow a change of ${setting}, and its revert with --refresh`,
+        async () => {
+          if (from) await deploy(from);
 
-        configure(to);
-        deepEqual(await update(), changed);
+          configure(to);
+          deepEqual(await update(), changed);
 
-        configure(from);
-        deepEqual(await update("--refresh"), changed);
-      });
+          configure(from);
+          deepEqual(await update("--refresh"), changed);
+        },
+      );
     }
 
     for (const flags of ["", "--refresh"]) {
       const suffix = flags === "" ? "" : `, with ${flags}`;
+      const itWithFlags = flags === "" ? it : itWeekly;
 
-      it(`are renewed only on the servers where they are due or have expired${suffix}`, async () => {
+      itWithFlags(`are renewed only on the servers where they are due or have expired${suffix}`, async () => {
         // The margins are less than the dates' offset from UTC.
         await setDaysLeft(project, /consul-1-cert$/, 365.2);
         await setDaysLeft(project, /consul-2-cert$/, 364.8);
@@ -157,7 +162,7 @@ describe("certificates in prod", function () {
         match(await project.expectSuccess("pulumi stack output daysLeft"), /"serverCertificate":365\b/);
       });
 
-      it(`are reissued without a restart if the CA has expired${suffix}`, async () => {
+      itWithFlags(`are reissued without a restart if the CA has expired${suffix}`, async () => {
         await setDaysLeft(project, /-ca-1$/, -1);
 
         deepEqual(await update(flags), allCertificates);
@@ -165,7 +170,7 @@ describe("certificates in prod", function () {
         deepEqual(modes, ["reload", "reload", "reload"]);
       });
 
-      it(`stay if a CA expires that is only trusted${suffix}`, async () => {
+      itWeekly(`stay if a CA expires that is only trusted${suffix}`, async () => {
         await deploy(distributing, switched);
         await setDaysLeft(project, /-ca-1$/, -1);
 
@@ -178,10 +183,10 @@ describe("certificates in prod", function () {
 
       deepEqual(await update("--refresh"), []);
       match(await expectEmptyPreview(), /10 days left until the CA certificate expires/);
-      await rotateCa();
+      if (isWeeklyRun) await rotateCa();
     });
 
-    it("come from the new CA if both expire during a rotation, and it is resumed", async () => {
+    itWeekly("come from the new CA if both expire during a rotation, and it is resumed", async () => {
       await deploy(distributing);
       await setDaysLeft(project, /-ca-\d$/, -1);
 
@@ -206,12 +211,9 @@ describe("certificates in prod", function () {
     it("keep the CA's key protected", async () => {
       match(await project.expectFailure(`${project.up} --replace '**-ca-key-1'`), /unable to replace .*-ca-key-1/);
     });
-  });
 
-  describe("of a ConsulCluster that is protected as a whole", () => {
-    useDeployedStack();
-
-    it("are still reissued", async () => {
+    // This replaces the program, so it is the last test.
+    it("are still reissued in a ConsulCluster that is protected as a whole", async () => {
       const { config } = parse(readFileSync(project.stackFile, "utf8")) as { config: Record<string, unknown> };
       const args = {
         environment: "prod",

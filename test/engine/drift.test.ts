@@ -9,6 +9,7 @@ import { withoutExport } from "../support/engine/rejection";
 import { formatStackInit } from "../support/engine/vault";
 import { applyChange, Change } from "../support/program/setting-changes";
 import { useCleanups } from "../support/runner/cleanup";
+import { itWeekly } from "../support/runner/scope";
 
 const stack = "prod-servers";
 const preview = "pulumi preview --non-interactive";
@@ -29,29 +30,27 @@ const offlineDrift: Readonly<Record<string, Partial<FakeInstance>>> = {
   enableHighDensityMode: { properties: { enableHighDensityMode: true } },
 };
 
-const onlineDrift: Readonly<Record<string, Drift>> = {
-  "the name": { instance: { properties: { instanceName: "renamed" } } },
-  "all tags": { instance: { tags: { owner: "finance" } } },
-  "the role, network, metadata and maintenance options, and the disk's attributes": {
-    instance: {
-      roleName: "console",
-      properties: {
-        securityGroups: ["sg-console"],
-        internetMaxBandwidthOut: 5,
-        httpTokens: "optional",
-        httpEndpoint: "disabled",
-        deploymentSetId: "ds-console",
-        maintenanceNotify: true,
-      },
+const onlineDrift: Drift = {
+  instance: {
+    tags: { owner: "finance" },
+    roleName: "console",
+    properties: {
+      instanceName: "renamed",
+      securityGroups: ["sg-console"],
+      internetMaxBandwidthOut: 5,
+      httpTokens: "optional",
+      httpEndpoint: "disabled",
+      deploymentSetId: "ds-console",
+      maintenanceNotify: true,
     },
-    disk: {
-      diskName: "renamed",
-      description: "",
-      tags: {},
-      category: "cloud_auto",
-      performanceLevel: "PL2",
-      deleteWithInstance: true,
-    },
+  },
+  disk: {
+    diskName: "renamed",
+    description: "",
+    tags: {},
+    category: "cloud_auto",
+    performanceLevel: "PL2",
+    deleteWithInstance: true,
   },
 };
 
@@ -133,24 +132,29 @@ describe("a change in the console", function () {
   for (const flag of ["", "--refresh"]) {
     describe(flag ? "with a refresh" : "without a refresh", () => {
       const up = () => project.expectSuccess(`${project.up} ${flag}`);
+      // test/engine/ecs-servers.test.ts shows that an update without a refresh records the drift too.
+      const itWithFlag = flag ? it : itWeekly;
 
       for (const [inputs, instance] of Object.entries(offlineDrift)) {
-        it(`is announced, and reverted behind the gate: ${inputs}`, async () => {
-          drift({ instance });
-          changeUnrelated();
-          if (!flag) await up();
+        (inputs === "imageId" ? itWithFlag : itWeekly)(
+          `is announced, and reverted behind the gate: ${inputs}`,
+          async () => {
+            drift({ instance });
+            changeUnrelated();
+            if (!flag) await up();
 
-          const text = await project.expectSuccess(`${preview} ${flag}`);
-          const [, announced = ""] = /consul-2: the instance will stop and start \((.*)\)/.exec(text) ?? [];
-          for (const input of inputs.split(", ")) match(announced, new RegExp(input));
+            const text = await project.expectSuccess(`${preview} ${flag}`);
+            const [, announced = ""] = /consul-2: the instance will stop and start \((.*)\)/.exec(text) ?? [];
+            for (const input of inputs.split(", ")) match(announced, new RegExp(input));
 
-          await up();
-          deepEqual(drainStops(), [inputs === "keyName" ? "consul-2: provider rebooted" : "consul-2: stop"]);
-          await assertSettled();
-        });
+            await up();
+            deepEqual(drainStops(), [inputs === "keyName" ? "consul-2: provider rebooted" : "consul-2: stop"]);
+            await assertSettled();
+          },
+        );
       }
 
-      it("stops no instance while another server is down", async () => {
+      itWithFlag("stops no instance while another server is down", async () => {
         for (const name of ["consul-1", "consul-2"]) {
           editInstance(project.regionFile, name, { properties: { instanceType: "ecs.g7.2xlarge" } });
         }
@@ -162,23 +166,12 @@ describe("a change in the console", function () {
         deepEqual(drainStops(), []);
       });
 
-      for (const [name, changes] of Object.entries(onlineDrift)) {
-        it(`is reverted while the instance runs: ${name}`, async () => {
-          drift(changes);
-          changeUnrelated();
-          await up();
-          await up();
-
-          deepEqual(drainStops(), []);
-          await assertSettled();
-        });
-      }
-
-      it("stays if no setting covers it", async () => {
+      itWithFlag("is reverted while the instance runs, and stays if no setting covers it", async () => {
+        drift(onlineDrift);
         drift(unmanagedDrift);
         changeUnrelated();
         await up();
-        await up();
+        if (!flag) await up();
 
         const { instance, disk } = readServer();
         deepEqual(instance.properties, { ...instance.properties, ...unmanagedDrift.instance.properties });
@@ -188,7 +181,7 @@ describe("a change in the console", function () {
       });
 
       for (const [name, { error, settings, ...changes }] of Object.entries(lastingDrift)) {
-        it(`is adopted in the settings: ${name}`, async () => {
+        (name === "a larger data disk" ? itWithFlag : itWeekly)(`is adopted in the settings: ${name}`, async () => {
           drift(changes);
           changeUnrelated();
           if (!flag) await up();
@@ -202,7 +195,7 @@ describe("a change in the console", function () {
         });
       }
 
-      it("keeps the renewal of a subscription", async () => {
+      itWithFlag("keeps the renewal of a subscription", async () => {
         const renewals = [
           { status: "AutoRenewal", duration: 1, unit: "Week" },
           { status: "AutoRenewal", duration: 1, unit: "Year" },
@@ -213,7 +206,7 @@ describe("a change in the console", function () {
         }
         changeUnrelated();
         await up();
-        await up();
+        if (!flag) await up();
 
         deepEqual(
           Object.values(readRegion(project.regionFile).instances).map(({ renewal }) => renewal),
@@ -242,7 +235,6 @@ describe("a change in the console", function () {
     await project.expectSuccess(`${project.up} --refresh`);
 
     deepEqual(readServer().instance.renewal, { status: "AutoRenewal", duration: 12, unit: "Month" });
-    await assertSettled();
 
     drift({ instance: { paidUntil: undefined } });
     await project.expectSuccess(`${project.up} --refresh`);

@@ -11,8 +11,8 @@ import {
   updateRegion,
 } from "../support/engine/region";
 import { eventually } from "../support/harness/health";
-import { describeInFullRun, itInFullRun } from "../support/runner/scope";
 import { useCleanups } from "../support/runner/cleanup";
+import { describeBeforeRelease, itWeekly } from "../support/runner/scope";
 
 // Deploys prod-servers to a fake region. These tests cover the order in which the engine, the quorum gate's hooks and
 // the provider change servers, and recovery from a killed `up`.
@@ -219,7 +219,7 @@ describe("the prod-servers stack on ECS", function () {
     for (const name of servers) assertRunsDesiredConfig(name);
   });
 
-  itInFullRun("resumes an update that was killed at any point", async () => {
+  itWeekly("resumes an update that was killed at any point", async () => {
     const kills = 6;
     for (let i = 1; i <= kills; i++) {
       await setConfig("consul:logLevel", i % 2 === 0 ? "warn" : "info");
@@ -261,7 +261,7 @@ describe("the prod-servers stack on ECS", function () {
     deepEqual(readRegion(region).instances, {});
   });
 
-  describeInFullRun("recovers by following the error hints, if the first `up` is killed", () => {
+  describeBeforeRelease("recovers by following the error hints, if the first `up` is killed", () => {
     before(() => project.expectSuccess("pulumi config rm -s prod-servers --path consul:servers.subscription"));
 
     /** Starts and ends with an empty stack. Returns the repairs that were needed. */
@@ -289,11 +289,11 @@ describe("the prod-servers stack on ECS", function () {
       deepEqual(await killFirstUpdate(waitForDisk), ["DetachDisk", "StartInstance"]);
     });
 
-    it("before it has recorded an instance", async () => {
+    itWeekly("before it has recorded an instance", async () => {
       deepEqual(await killFirstUpdate(() => waitForInstance("consul-2")), ["DeleteInstance"]);
     });
 
-    it("at any other point", async () => {
+    itWeekly("at any other point", async () => {
       const parts = 8;
       for (let part = 1; part < parts; part++) await killFirstUpdate(() => sleep((upDurationMs * part) / parts));
     });

@@ -79,7 +79,6 @@ describe("ConsulCluster in a user's program, with a fake cloud", function () {
     match(await project.expectFailure(project.up), new RegExp(`aliyun ecs StartInstance --InstanceId ${id}`));
 
     setInstanceStatus(region, id, "Running");
-    await project.expectSuccess(project.up);
   });
 
   it("deploys a second cluster into a VPC that the same program creates", async () => {

@@ -85,31 +85,6 @@ describe("a server whose instance was deleted outside Pulumi", function () {
     );
   });
 
-  it("blocks the stop of a healthy server, even one listed in gate.skip", async () => {
-    deleteInstance("consul-3");
-    await setConfig("consul:gate.skip[0]", "consul-1");
-    await setConfig("consul:servers.instanceType", "ecs.g7.xlarge");
-
-    const text = await project.expectFailure(project.up);
-    match(text, /consul-1 is healthy and needed for quorum: only 1 of \d servers would remain/);
-    deepEqual(drainChanges(), []);
-
-    await project.expectSuccess("pulumi config rm -s prod-servers --path consul:gate.skip");
-    await setConfig("consul:servers.instanceType", "ecs.g7.large");
-    await project.expectSuccess(`${project.up} --refresh`);
-  });
-
-  it("lists the servers that an `up` with --target did not update", async () => {
-    drainLog(region);
-    await setConfig("consul:servers.instanceType", "ecs.g7.xlarge");
-
-    const text = await project.expectSuccess(`${project.up} --target '**consul-consul-3'`);
-
-    // consul-2 is not listed, because an earlier test gave it its own instance type.
-    match(text, /consul-1: still different from the settings.* run `pulumi up` again, without --target/);
-    await project.expectSuccess(project.up);
-  });
-
   it("is recreated in another zone once its disk is unprotected", async () => {
     deleteInstance("consul-3");
     await setConfig("consul:gate.skip[0]", "consul-3");

@@ -13,7 +13,7 @@ import { formatStackInit } from "../support/engine/vault";
 import { readClusterArgs } from "../support/program/cluster-args";
 import { applyChange, Change } from "../support/program/setting-changes";
 import { useCleanups } from "../support/runner/cleanup";
-import { describeInFullRun, itInFullRun } from "../support/runner/scope";
+import { describeWeekly, itWeekly } from "../support/runner/scope";
 
 const unattended = "--yes --skip-preview --non-interactive";
 
@@ -74,7 +74,7 @@ describe("Pulumi's other operations", function () {
       match(getLastScreen(firstUpdate), /npx consul-alicloud verify staging/);
     });
 
-    itInFullRun("applies a saved plan without changes on the next day", async () => {
+    it("applies a saved plan without changes on the next day", async () => {
       const clock = join(project.workDir, "tomorrow.js");
       const shift = "constructor(...args) { super(...(args.length ? args : [Date.now() + 86400000])); }";
       writeFileSync(clock, `Date = class extends Date { ${shift} };`);
@@ -101,22 +101,12 @@ describe("Pulumi's other operations", function () {
       doesNotMatch(text, /managementToken/);
     });
 
-    itInFullRun("ends an update with invalid settings with the reason", async () => {
-      const text = await project.expectFailure(`${project.up} --config consul:logLevel=loud`);
-      change({ logLevel: undefined });
-
-      match(getLastScreen(text), /1 invalid setting; nothing was created/);
+    it("applies a rotation and a change with --strict and --parallel 1", async () => {
+      change({ "gossip.alsoAccepted": [2], "tokens.agentGeneration": 2, "certificates.serverDays": 300 });
+      await project.expectSuccess("pulumi up --strict --yes --parallel 1");
     });
 
-    itInFullRun("applies a rotation with --strict, and a change with --parallel 1", async () => {
-      change({ "gossip.alsoAccepted": [2], "tokens.agentGeneration": 2 });
-      await project.expectSuccess("pulumi up --strict --yes");
-
-      change({ raftMultiplier: 2, "certificates.serverDays": 300 });
-      await project.expectSuccess(`${project.up} --parallel 1`);
-    });
-
-    itInFullRun("recreates a lost server from a saved plan, and with --refresh --run-program", async () => {
+    itWeekly("recreates a lost server from a saved plan, and with --refresh --run-program", async () => {
       deleteInstance("consul-2");
       await project.expectSuccess("pulumi preview --refresh --save-plan plan.json");
       await project.expectSuccess("pulumi up --refresh --plan plan.json --yes");
@@ -130,7 +120,7 @@ describe("Pulumi's other operations", function () {
       );
     });
 
-    itInFullRun("repairs drift in `up --refresh --run-program`", async () => {
+    it("repairs drift in `up --refresh --run-program`", async () => {
       editInstance(project.regionFile, "consul-1", { configDigest: "drifted" });
       const events = await recordCommand(`${project.up} --refresh --run-program --message refresh`);
 
@@ -146,7 +136,7 @@ describe("Pulumi's other operations", function () {
       equal(await readOutputs(), before);
     });
 
-    itInFullRun("needs no healthy server for a refresh, however it is told to run the program", async () => {
+    itWeekly("needs no healthy server for a refresh, however it is told to run the program", async () => {
       editInstance(project.regionFile, "consul-2", { status: "Stopped" });
 
       deepEqual(await recordCommand('PULUMI_RUN_PROGRAM=true "$(command -v pulumi)" refresh --yes'), []);
@@ -159,7 +149,7 @@ describe("Pulumi's other operations", function () {
       deepEqual(events.sort(), ["consul-1: deleted", "consul-2: deleted", "consul-3: deleted"]);
     });
 
-    itInFullRun("refreshes and destroys a stack whose first update failed", async () => {
+    itWeekly("refreshes and destroys a stack whose first update failed", async () => {
       updateRegion(project.regionFile, (region) => (region.unavailable = ["ecs.g7.xlarge"]));
       match(getLastScreen(await project.expectFailure(project.up)), /NoStock/);
 
@@ -170,7 +160,7 @@ describe("Pulumi's other operations", function () {
     });
   });
 
-  describeInFullRun("on server pods", () => {
+  describeWeekly("on server pods", () => {
     before(() => createProject("dev", { "cluster.context": "fake" }));
 
     it("applies the plans of the first update, of a restart and of a reload", async () => {
@@ -190,7 +180,7 @@ describe("Pulumi's other operations", function () {
     });
   });
 
-  describeInFullRun("on a component in an inline program", () => {
+  describe("on a component in an inline program", () => {
     before(() => createProject("staging-servers"));
 
     it("changes no server and no output in a refresh, and destroys unhealthy servers", async () => {

@@ -8,6 +8,7 @@ import { formatStackInit } from "../support/engine/vault";
 import { readClusterArgs } from "../support/program/cluster-args";
 import { applyChange, Change } from "../support/program/setting-changes";
 import { useCleanups } from "../support/runner/cleanup";
+import { itWeekly } from "../support/runner/scope";
 
 const stack = "prod-servers";
 const servers = ["consul-1", "consul-2", "consul-3"];
@@ -62,7 +63,7 @@ describe("a call of the alicloud provider that fails", function () {
       ["an unprotected bucket", "PutBucketVersioning", false],
       ["a protected disk", "DescribeDisks", true],
     ] as const) {
-      it(`names the command that completes ${resource}`, async () => {
+      (resource === "a protected bucket" ? it : itWeekly)(`names the command that completes ${resource}`, async () => {
         change({ environment: protect ? "prod" : "staging" });
         await failFirstUpdate(action);
 
@@ -82,7 +83,7 @@ describe("a call of the alicloud provider that fails", function () {
       ["the security group", "ModifySecurityGroupPolicy", true],
       ["an unprotected disk", "DescribeDisks", false],
     ] as const) {
-      it(`resumes with a retry for ${resource}`, async () => {
+      (resource === "an instance" ? it : itWeekly)(`resumes with a retry for ${resource}`, async () => {
         change({ environment: protect ? "prod" : "staging" });
         await failFirstUpdate(action);
 
@@ -141,7 +142,7 @@ describe("a call of the alicloud provider that fails", function () {
       }
     });
 
-    it("starts the server after a refused image and its revert in a user's own program", async () => {
+    itWeekly("starts the server after a refused image and its revert in a user's own program", async () => {
       const args = readClusterArgs(stack, project.workDir);
       const deployImage = (image: string) => {
         const withImage = { ...args, servers: { ...args.servers, imageId: image } };

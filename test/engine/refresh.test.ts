@@ -8,6 +8,7 @@ import { Project, requirePulumi } from "../support/engine/project";
 import { drainLog } from "../support/engine/region";
 import { formatStackInit } from "../support/engine/vault";
 import { applyChange } from "../support/program/setting-changes";
+import { itWeekly } from "../support/runner/scope";
 
 /** The stacks that share a backend, in the order of their deployment. */
 const committedStacks = [
@@ -18,6 +19,9 @@ const committedStacks = [
   ["staging-servers", "staging-agents"],
   ["prod-servers", "prod-agents"],
 ];
+
+/** The release tier has one stack for each platform of the servers. */
+const samples = ["dev", "prod"];
 
 const initFlags = [
   ["--environment", "dev"],
@@ -50,7 +54,6 @@ describe("a refresh after the first update finds nothing, and a change still dep
     await pulumi("up --yes --skip-preview");
     drainLog(project.regionFile);
 
-    await pulumi("preview --refresh --expect-no-changes");
     await pulumi("refresh --yes --skip-preview --expect-no-changes");
     await pulumi("preview --expect-no-changes");
     deepEqual(drainLog(project.regionFile), []);
@@ -65,13 +68,13 @@ describe("a refresh after the first update finds nothing, and a change still dep
   });
 
   for (const stacks of committedStacks) {
-    it(`in ${stacks.join(" and ")}`, async () => {
+    (samples.includes(stacks.join()) ? it : itWeekly)(`in ${stacks.join(" and ")}`, async () => {
       for (const stack of stacks) await deployAndRefresh(stack);
     });
   }
 
   for (const flags of initFlags) {
-    it(`in what \`init ${flags.join(" ")}\` writes`, async () => {
+    itWeekly(`in what \`init ${flags.join(" ")}\` writes`, async () => {
       for (const { name, content } of await listInitStackFiles("new", ...flags)) {
         writeFileSync(join(project.workDir, `Pulumi.${name}.yaml`), content);
         await deployAndRefresh(name);

@@ -19,6 +19,7 @@ import {
 } from "../support/engine/zone-outage";
 import { applyChange, Change } from "../support/program/setting-changes";
 import { useCleanups } from "../support/runner/cleanup";
+import { itWeekly } from "../support/runner/scope";
 
 /** The last release whose state has a dependency from each server to the previous one. */
 const chainedRelease = "99aaafc1";
@@ -61,26 +62,29 @@ describe("operations on one ECS server, by its position and its state", function
   describe("with three servers", () => {
     useDeployment("hij");
 
-    it("moves the middle server while it runs", () => move("consul-2"));
+    itWeekly("moves the middle server while it runs", () => move("consul-2"));
 
-    it("moves the first server into the zone of another while it is stopped", () => {
+    itWeekly("moves the first server into the zone of another while it is stopped", () => {
       stop("consul-1");
       return move("consul-1", "i");
     });
 
-    it("moves the first server after its instance was deleted, although a refresh is throttled once", async () => {
-      deleteInstance(project, "consul-1");
-      failNextCall(project.regionFile, "DescribeInstanceAttribute", "Throttling");
+    itWeekly(
+      "moves the first server after its instance was deleted, although a refresh is throttled once",
+      async () => {
+        deleteInstance(project, "consul-1");
+        failNextCall(project.regionFile, "DescribeInstanceAttribute", "Throttling");
 
-      match((await project.runServerCommand(...listMoveArgs("consul-1"))).stderr, /Throttling/);
-      await move("consul-1");
-    });
+        match((await project.runServerCommand(...listMoveArgs("consul-1"))).stderr, /Throttling/);
+        await move("consul-1");
+      },
+    );
 
     for (const [server, rejected] of [
       ["consul-1", ["DeleteInstance"]],
       ["consul-3", ["DeleteInstance", "DetachDisk"]],
     ] as const) {
-      it(`moves ${server} while ECS rejects ${rejected.join(" and ")}, also in a second run`, async () => {
+      itWeekly(`moves ${server} while ECS rejects ${rejected.join(" and ")}, also in a second run`, async () => {
         startOutage(project, server, [...rejected]);
         await expectMoveDuringOutage(project, server);
         await expectMoveDuringOutage(project, server);
@@ -168,7 +172,7 @@ describe("operations on one ECS server, by its position and its state", function
 
     const listServers = () => project.listInstances().map((instance) => instance.split(" ")[0]);
 
-    it("removes the first server, which is stopped, and a middle one, which was deleted", async () => {
+    itWeekly("removes the first server, which is stopped, and a middle one, which was deleted", async () => {
       stop("consul-1");
       deleteInstance(project, "consul-3");
 
@@ -214,7 +218,7 @@ describe("operations on one ECS server, by its position and its state", function
       await move("consul-1");
     });
 
-    it("finishes a move of the middle server that has left the old instance", async () => {
+    itWeekly("finishes a move of the middle server that has left the old instance", async () => {
       stop("consul-2");
       await failMoveAndUpgrade("consul-2");
 
@@ -222,7 +226,7 @@ describe("operations on one ECS server, by its position and its state", function
       doesNotMatch(project.drainChanges().join("\n"), /created|service\.sh/);
     });
 
-    it("gives the last server the disk that its move could not attach during an outage", async () => {
+    itWeekly("gives the last server the disk that its move could not attach during an outage", async () => {
       startOutage(project, "consul-3");
       await failMoveAndUpgrade("consul-3");
       equal(countNewDisks(project), 0);
@@ -232,7 +236,7 @@ describe("operations on one ECS server, by its position and its state", function
       await move("consul-3");
     });
 
-    it("finishes that move after the old instance has rejoined", async () => {
+    itWeekly("finishes that move after the old instance has rejoined", async () => {
       startOutage(project, "consul-3");
       await failMoveAndUpgrade("consul-3");
       endOutage(project);

@@ -10,7 +10,7 @@ import { requirePulumi } from "../support/engine/project";
 import { formatStackInit } from "../support/engine/vault";
 import { readRegion, setInstanceStatus, updateRegion } from "../support/engine/region";
 import { killCliAt } from "../support/local/local-project";
-import { describeInFullRun, itInFullRun } from "../support/runner/scope";
+import { itWeekly } from "../support/runner/scope";
 
 // The real engine and Automation API, with protected resources in a fake region.
 
@@ -50,7 +50,7 @@ describe("server, on ECS", function () {
     });
     beforeEach(() => (refundQuota = Infinity));
 
-    itInFullRun("evicts no server whose subscription ECS does not refund", async () => {
+    it("evicts no server whose subscription ECS does not refund", async () => {
       refundQuota = 5000;
       const settings = readFileSync(project.stackFile, "utf8");
 
@@ -92,7 +92,7 @@ describe("server, on ECS", function () {
     });
   });
 
-  describeInFullRun("with three servers", () => {
+  describe("with three servers", () => {
     const defer = useCleanups();
 
     before(() => deployStackFile(defer, "hij"));
@@ -126,7 +126,7 @@ describe("server, on ECS", function () {
       deepEqual(project.drainChanges(), []);
     });
 
-    it("moves a running server into a shared zone although it is killed during the first update", async () => {
+    itWeekly("moves a running server into a shared zone although it is killed during the first update", async () => {
       const args = [
         "replace",
         "consul-3",
@@ -165,7 +165,7 @@ describe("server, on ECS", function () {
     });
   });
 
-  describeInFullRun("with the settings in a program", () => {
+  describe("with the settings in a program", () => {
     const defer = useCleanups();
     const writeProgram = (servers: object, skip: readonly string[] = []): void => {
       const args = JSON.stringify({ environment: "prod", version: "2.1.1", servers, gate: { skip } });
