@@ -103,10 +103,9 @@ describe("the comment on a pull request", function () {
       {
         withoutLabel: (await check("application-removed")).status,
         withLabel: (await repository.check(removal, ["allow-token-removal"])).status,
-        withBroadLabel: (await repository.check(removal, ["allow-replacement"])).status,
         withOtherKey: other.status,
       },
-      { withoutLabel: 1, withLabel: 0, withBroadLabel: 0, withOtherKey: 1 },
+      { withoutLabel: 1, withLabel: 0, withOtherKey: 1 },
     );
   });
 

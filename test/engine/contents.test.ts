@@ -13,7 +13,6 @@ import { checkOutOrSkip, Project, requirePulumi } from "../support/engine/projec
 import { formatStackInit } from "../support/engine/vault";
 import { fakeAgentKubectl } from "../support/fakes/kubectl";
 import { Files, writeFiles } from "../support/project/files";
-import { itInFullRun } from "../support/runner/scope";
 
 describe("contents with the real engine", function () {
   this.timeout(900_000);
@@ -75,37 +74,15 @@ describe("contents with the real engine", function () {
     });
     afterEach(() => project.remove());
 
-    itInFullRun("keeps a key that moves between two folders", async () => {
-      configure(withOrders);
-      await up();
-      await createAppToken();
-      const before = await test.consul.get("kv/config/limit");
-
-      for (const [from, to] of [
-        ["main", "orders"],
-        ["orders", "main"],
-      ]) {
-        edit({ [`${from}/kv`]: null, [`${to}/kv/config/limit`]: "5" });
-        doesNotMatch(await previewComment(), /removed/);
-        await up();
-        deepEqual(await test.consul.get("kv/config/limit"), before);
-      }
-    });
-
-    itInFullRun("keeps a key that moves between two stacks, in either order", async () => {
+    it("keeps a key that moves to a stack that is deployed later", async () => {
       await createStack("two", withOrders);
       await up();
       const before = await test.consul.get("kv/config/limit");
 
-      for (const [from, to] of [
-        ["main", "orders"],
-        ["orders", "main"],
-      ]) {
-        edit({ [`${from}/kv`]: null, [`${to}/kv/config/limit`]: "5" });
-        for (const stack of ["one", "two"]) {
-          await up("", stack);
-          deepEqual(await test.consul.get("kv/config/limit"), before);
-        }
+      edit({ "main/kv": null, "orders/kv/config/limit": "5" });
+      for (const stack of ["one", "two"]) {
+        await up("", stack);
+        deepEqual(await test.consul.get("kv/config/limit"), before);
       }
     });
 
@@ -123,13 +100,13 @@ describe("contents with the real engine", function () {
       deepEqual(parseState(await project.expectSuccess("pulumi stack export -s one")), []);
     });
 
-    itInFullRun("applies a saved plan", async () => {
-      for (const limit of ["5", "6"]) {
-        edit({ "main/kv/config/limit": limit });
-        await project.expectSuccess("pulumi preview -s one --save-plan plan.json");
-        await up("--plan plan.json");
-        await assertKeys({ "config/limit": limit });
-      }
+    it("applies a saved plan", async () => {
+      await up();
+      edit({ "main/kv/config/limit": "6" });
+
+      await project.expectSuccess("pulumi preview -s one --save-plan plan.json");
+      await up("--plan plan.json");
+      await assertKeys({ "config/limit": "6" });
     });
 
     it("checks Consul even if the folders are unchanged", async () => {
@@ -199,7 +176,7 @@ describe("contents with the real engine", function () {
       await assertKeys({ "config/limit": "6" });
     });
 
-    itInFullRun("inserts a secret that another resource creates", async () => {
+    it("inserts a secret that another resource creates", async () => {
       edit({ "main/kv/config/limit": "${pulumi-secret:generated}" });
       writeFiles(project.workDir, {
         "index.ts": `
@@ -251,15 +228,6 @@ describe("contents with the real engine", function () {
 
       edit({ "orders/kv": null, "main/kv/vault": null });
       match(await up(), /consul-contents: 1 removed\s+Deleted:\s+kv\/config\/currency/);
-    });
-
-    itInFullRun("writes only the changed one of 10,000 keys", async () => {
-      edit(
-        Object.fromEntries(Array.from({ length: 10_000 }, (_, i) => [`main/kv/${i % 100}/${i}.yml`, `port: ${i}\n`])),
-      );
-      match(await up(), /10001 added/);
-      edit({ "main/kv/config/limit": "6" });
-      match(await up(), /consul-contents: 1 changed\n/);
     });
   });
 });

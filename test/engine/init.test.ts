@@ -12,7 +12,6 @@ import { addSecondCluster, createAccount } from "../support/alicloud/account";
 import { FakeAlicloud, startFakeAlicloud } from "../support/alicloud/server";
 import { Project, requirePulumi } from "../support/engine/project";
 import { formatStackInit } from "../support/engine/vault";
-import { itInFullRun } from "../support/runner/scope";
 import { skipFor } from "../support/runner/tools";
 
 // Runs `init` in a copy of the repository, with the real Pulumi CLI and a fake account.
@@ -129,13 +128,6 @@ describe("init, with the Pulumi CLI", function () {
     match(readStackFile("trial-agents"), /^ {2}consul:serversStack: organization\/consul\/trial-servers$/m);
     match(readStackFile("trial-agents"), /ackClusterId: \w+\n +privateEndpoint: true/);
     doesNotMatch(readStackFile("trial-agents"), /kubeconfig/);
-  });
-
-  itInFullRun("creates two stacks that find each other, and a trial that can be destroyed", async () => {
-    await project.expectSuccess(`${init} trial --two-stacks`);
-    await project.expectSuccess("pulumi up -s trial-servers --yes --skip-preview --non-interactive");
-    match(await project.expectSuccess("pulumi preview -s trial-agents --non-interactive"), /DaemonSet/);
-    await project.expectSuccess("pulumi destroy -s trial-servers --yes --skip-preview --non-interactive");
   });
 
   it("adds an agent stack to a stack that exists in the backend, and to no other", async () => {

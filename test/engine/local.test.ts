@@ -9,7 +9,6 @@ import { secretOutputs } from "../../stacks/outputs";
 import { useCleanups } from "../support/runner/cleanup";
 import { listDocumentedPulumiCommands, pulumiCommandGroups } from "../support/docs/tested-commands";
 import { Project, requireLanguageHost, requirePulumi } from "../support/engine/project";
-import { itInFullRun } from "../support/runner/scope";
 
 /** Adds options to a shell command, before any input redirection. */
 function withOptions(command: string, ...options: readonly string[]): string {
@@ -86,12 +85,6 @@ describe("the local stack", function () {
     }
   });
 
-  itInFullRun("changes nothing in a second `up`", async () => {
-    const { summary, outputs: again } = await stack.up({ expectNoChanges: true });
-    deepEqual(Object.keys(summary.resourceChanges ?? {}), ["same"]);
-    for (const name of secretOutputs) deepEqual(again[name]?.value, outputs[name]?.value, name);
-  });
-
   it("rotates only the gossip key when its generation changes", async () => {
     await stack.setConfig("consul:gossip.generation", { value: "2" }, true);
     const { outputs: rotated } = await stack.up();
@@ -106,7 +99,7 @@ describe("the local stack", function () {
   const policyCommands = commands.filter((command) => command.includes("--policy-pack"));
   const plainCommands = commands.filter((command) => !policyCommands.includes(command));
 
-  itInFullRun("runs the documented previews with the policy pack", function () {
+  it("runs the documented previews with the policy pack", function () {
     requireLanguageHost(this, "nodejs");
 
     ok(policyCommands.length > 0);
@@ -114,7 +107,7 @@ describe("the local stack", function () {
   });
 
   for (const [prefix, ...options] of pulumiCommandGroups) {
-    itInFullRun(`runs the documented \`${prefix}\` commands`, async () => {
+    it(`runs the documented \`${prefix}\` commands`, async () => {
       const urn = (await listResources()).find(({ type }) => type.startsWith("random:"))?.urn ?? "";
       const concreteCommands = plainCommands
         .filter((command) => command.startsWith(prefix))

@@ -224,7 +224,6 @@ describe("two stacks on Pulumi Cloud, in another organization than the user's de
     match(await project.expectSuccess(`pulumi -C orders up ${unattended}`), /created/);
   });
 
-  // Only the first generation can have an existing key, so this precedes the rotation.
   itInAcme("does not start a rotation that has to remove a setting from ESC", async () => {
     addToEnvironment(servers, { "consul:gossip": { existingKey: Buffer.alloc(32, 1).toString("base64") } });
 
@@ -234,16 +233,16 @@ describe("two stacks on Pulumi Cloud, in another organization than the user's de
     );
   });
 
-  itInAcme("rotates the gossip key in the stack of its own agents", async () => {
-    const oldKeys = await readSecret("gossipKeys", agents);
+  itInAcme("rotates the agent token in the stack of its own agents", async () => {
+    const oldToken = await readSecret("agentToken", agents);
 
-    const text = await project.expectSuccess(`${cli} rotate gossip --stack acme/${servers} --yes`);
+    const text = await project.expectSuccess(`${cli} rotate agent-token --stack acme/${servers} --yes`);
     saved.set(servers, { file: readFile(servers), environment: {} });
 
     match(text, /deploy prod-servers, then prod-agents/);
-    const keys = await readSecret("gossipKeys", agents);
-    notEqual(keys, oldKeys);
-    equal(keys, await readSecret("gossipKeys", servers));
+    const token = await readSecret("agentToken", agents);
+    notEqual(token, oldToken);
+    equal(token, await readSecret("agentToken", servers));
   });
 
   itInAcme("finds an agents' stack whose consul:serversStack is in ESC", async () => {
@@ -329,11 +328,11 @@ describe("two stacks on Pulumi Cloud, in another organization than the user's de
   });
 
   itInAcme("does not start a rotation in a block that is encrypted as a whole", async () => {
-    await project.expectSuccess(`pulumi config set --secret consul:tokens '{}'`);
+    await project.expectSuccess(`pulumi config set --secret consul:gossip '{}'`);
 
     match(
-      await expectNoChange(`rotate agent-token --stack acme/${servers} --yes`),
-      /cannot edit consul:tokens, because it is encrypted/,
+      await expectNoChange(`rotate gossip --stack acme/${servers} --yes`),
+      /cannot edit consul:gossip, because it is encrypted/,
     );
   });
 

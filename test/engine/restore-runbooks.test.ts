@@ -10,7 +10,6 @@ import { requirePulumi } from "../support/engine/project";
 import { FakeBucket } from "../support/fakes/bucket";
 import { reservePrefix } from "../support/local/addresses";
 import { LocalProject, superviseProject } from "../support/local/local-project";
-import { itInFullRun } from "../support/runner/scope";
 import { runSnapshotAction } from "../support/cli/snapshot-actions";
 import { useCleanups } from "../support/runner/cleanup";
 import { TestCluster } from "../support/local/cluster";
@@ -85,7 +84,7 @@ describe("the runbooks that restore snapshots", function () {
     page.assertComplete();
   });
 
-  itInFullRun("restore a snapshot of the running cluster", async () => {
+  it("restore a snapshot of the running cluster", async () => {
     const page = prod.open("docs/runbooks/restore-snapshot.md");
     await putKey("config/billing/db", "saved");
     await prod.run("snapshot", "save", "--stack", "prod");

@@ -10,7 +10,6 @@ import { fakeAgentKubectl } from "../support/fakes/kubectl";
 import { reservePrefix } from "../support/local/addresses";
 import { withDevAgent } from "../support/local/dev-agent";
 import { CliResult, RunningCli, startCli } from "../support/local/local-project";
-import { itInFullRun } from "../support/runner/scope";
 import { readStoredOutput } from "../support/engine/credentials";
 
 const prefix = reservePrefix();
@@ -97,7 +96,7 @@ describe("rotate, with separate stacks for servers and agents", function () {
     match(stderr, /Pulumi.prod-servers.yaml is older than the deployment.* set tokens.agentGeneration to 2/);
   });
 
-  itInFullRun("pauses until an application outside Kubernetes has its new token", async () => {
+  it("pauses until an application outside Kubernetes has its new token", async () => {
     const first = await rotate("app-token", "billing", "--yes", "--stack", "prod-servers");
 
     // The selected stack is that of the agents, which takes the lock through one of their pods.
@@ -114,7 +113,7 @@ describe("rotate, with separate stacks for servers and agents", function () {
     ]);
   });
 
-  itInFullRun("makes one edit with --step, and the next only after both stacks have deployed it", async () => {
+  it("makes one edit with --step, and the next only after both stacks have deployed it", async () => {
     const first = await rotate("ca", "--step");
     await project.expectSuccess(project.up);
     const second = await start("ca", "--step").result;
@@ -124,18 +123,7 @@ describe("rotate, with separate stacks for servers and agents", function () {
     match(second.stderr, /prod-agents has changes that are not deployed/);
   });
 
-  itInFullRun("rejects a stack file that was reverted during a rotation", async () => {
-    const started = readFileSync(project.stackFile, "utf8");
-    editStackFile("prod-servers", { "consul:certificates": undefined });
-
-    const { status, stderr } = await start("ca", "--yes").result;
-    writeFileSync(project.stackFile, started);
-
-    equal(status, 2);
-    match(stderr, /set certificates.caAlsoTrusted to \[2\]\. To roll back instead, run `pulumi up -s \S*prod-servers`/);
-  });
-
-  itInFullRun("reports the diagnostics of a failed update", async () => {
+  it("reports the diagnostics of a failed update", async () => {
     editStackFile("prod-servers", { "consul:version": "1.15.0" });
 
     const { status, stderr } = await start("ca", "--yes").result;

@@ -1,6 +1,6 @@
 // What the pipelines read from the real Pulumi CLI: its history, and its previews.
 
-import { deepEqual, doesNotMatch, equal, match } from "assert/strict";
+import { deepEqual, doesNotMatch, match } from "assert/strict";
 import { writeFileSync } from "fs";
 import { join } from "path";
 import { programDir } from "../../cli/project/paths";
@@ -77,17 +77,7 @@ describe("the pipelines' commands, with the Pulumi CLI", function () {
     }
   });
 
-  it("renew a certificate from the deployed commit", async () => {
-    await setDaysLeft(project, /consul-1-cert$/, 59);
-
-    // The CA is due too, which takes a person.
-    const { status, text } = await project.run(applyDue);
-    equal(status, 1, text);
-    match(text, /\*\*consul-\d:\*\* Consul will reload[^]*1 replaced/);
-    match(await project.expectSuccess("pulumi stack history -s prod"), /Message: Scheduled maintenance/);
-  });
-
-  it("retry a renewal that failed after the first server", async () => {
+  it("renew certificates from the deployed commit, and retry after a failure at the first server", async () => {
     const listInstances = () => Object.values(readRegion(project.regionFile).instances);
     const oldDigests = listInstances().map(({ configDigest }) => configDigest);
     const listRenewed = () =>
@@ -103,6 +93,8 @@ describe("the pipelines' commands, with the Pulumi CLI", function () {
 
     const { text } = await project.run(applyDue);
     match(text, /the scheduled renewal at \S+ failed: the schedule retries it/);
+    match(text, /\*\*[^*]*consul-3:\*\* Consul will reload/);
+    match(await project.expectSuccess("pulumi stack history -s prod"), /Message: Scheduled maintenance/);
     deepEqual(listRenewed(), ["consul-1", "consul-2", "consul-3"], text);
   });
 

@@ -8,7 +8,6 @@ import { elementAt } from "../harness/health";
 import { ackClusterId } from "../alicloud/account";
 import { AckIdentities, createAckIdentities, renderKubeconfig } from "../alicloud/ack-identities";
 import { FakeAlicloud, startFakeAlicloud } from "../alicloud/server";
-import { itInFullRun } from "../runner/scope";
 import { checkOutOrSkip, Project } from "./project";
 import { formatStackInit } from "./vault";
 import { previewOperations } from "./steps";
@@ -96,7 +95,7 @@ export function testClusterChanges(getCluster: () => TestCluster): void {
     await project.expectSuccess(`${formatStackInit("team")} && ${project.up}`);
   });
 
-  itInFullRun("rejects a move to another cluster in the update that upgrades", async () => {
+  it("rejects a move to another cluster in the update that upgrades", async () => {
     project.loadProgram(programDir);
     const kubeconfig = renderKubeconfig("other", { server: `https://${fake.config.endpoint}` }, { token });
     configure("consul:cluster", { kubeconfig });
@@ -153,7 +152,7 @@ export function testClusterChanges(getCluster: () => TestCluster): void {
     equal(await hasChanges(), "false");
   });
 
-  itInFullRun("replaces nothing for a context in the user's kubeconfig, wherever that file is", async () => {
+  it("replaces nothing for a context in the user's kubeconfig, wherever that file is", async () => {
     selectCluster({ context: "carol" });
     const copy = join(project.workDir, "kubeconfig");
 
@@ -163,7 +162,7 @@ export function testClusterChanges(getCluster: () => TestCluster): void {
     );
   });
 
-  itInFullRun("still replaces the objects for another cluster", async () => {
+  it("still replaces the objects for another cluster", async () => {
     const id = "c".padEnd(33, "0");
     fake.account.clusters.push({ ...elementAt(fake.account.clusters), id });
     selectCluster({ ackClusterId: id });
