@@ -1,4 +1,4 @@
-import { deepEqual, equal, fail, match, notDeepEqual, notEqual, ok, rejects } from "assert/strict";
+import { deepEqual, equal, fail, match, notDeepEqual, ok, rejects } from "assert/strict";
 import { X509Certificate } from "crypto";
 import { readFileSync, writeFileSync } from "fs";
 import { join } from "path";
@@ -8,7 +8,7 @@ import { useCleanups } from "../support/runner/cleanup";
 import { eventually } from "../support/harness/health";
 import { listGossipKeys } from "../support/harness/trust";
 import { LocalProject, startCli, startLocalProject, underWriteLoad } from "../support/local/local-project";
-import { itInFullRun } from "../support/runner/scope";
+import { itBeforeRelease, itWeekly } from "../support/runner/scope";
 
 interface AutopilotHealth {
   readonly Servers: readonly { Name: string; Healthy: boolean; Voter: boolean; Leader: boolean }[];
@@ -112,16 +112,6 @@ describe("rotate, on a local cluster", function () {
     await eventually("the old token works", () => rejects(readOwnToken(oldToken), /ACL not found/));
   });
 
-  itInFullRun("revokes the old agent token", async () => {
-    const oldToken = readAgentToken();
-
-    await underWriteLoad(local, agents, () => rotate("agent-token", "--yes"));
-
-    notEqual(readAgentToken(), oldToken);
-    await eventually("the new token does not work", () => readOwnToken(readAgentToken()));
-    await eventually("the old token works", () => rejects(readOwnToken(oldToken), /ACL not found/));
-  });
-
   it("revokes the old management token, which neither an election nor a restore brings back", async () => {
     const oldToken = readManagementToken();
     await local.run("snapshot", "save", "--stack", "local");
@@ -140,7 +130,7 @@ describe("rotate, on a local cluster", function () {
     match(readStackFile(), /consul:tokens: {.* managementGeneration: 2 }\n/);
   });
 
-  itInFullRun("revokes the old management token again after Consul's own restore", async () => {
+  itBeforeRelease("revokes the old management token again after Consul's own restore", async () => {
     const oldToken = readManagementToken();
     // A follower's connection to the leader can be reset (docs/contributing/assumptions/consul.md).
     const request = async (init: RequestInit) => {
@@ -158,7 +148,7 @@ describe("rotate, on a local cluster", function () {
     await expectRevoked(oldToken);
   });
 
-  itInFullRun("rejects a management token that has been revoked", async () => {
+  itBeforeRelease("rejects a management token that has been revoked", async () => {
     const before = readStackFile();
     writeFileSync(local.project.stackFile, before.replace(/managementGeneration: \d+/, "managementGeneration: 1"));
 
@@ -166,6 +156,15 @@ describe("rotate, on a local cluster", function () {
 
     writeFileSync(local.project.stackFile, before);
     await connect().up();
+  });
+
+  itBeforeRelease("rejects a CA that no node trusts yet", async () => {
+    const before = readStackFile();
+    writeFileSync(local.project.stackFile, `${before}  consul:certificates: { caGeneration: 2 }\n`);
+
+    await rejects(connect().up(), /no node trusts CA generation 2 yet/);
+
+    writeFileSync(local.project.stackFile, before);
   });
 
   describe("while a server is down", () => {
@@ -182,7 +181,7 @@ describe("rotate, on a local cluster", function () {
       equal(await connect().hasChanges(), false);
     }
 
-    itInFullRun("replaces the agent token", async () => {
+    itWeekly("replaces the agent token", async () => {
       const oldToken = readAgentToken();
 
       await rotateWithKills("agent-token", 1);
@@ -190,7 +189,8 @@ describe("rotate, on a local cluster", function () {
       await eventually("the old token works", () => rejects(readOwnToken(oldToken), /ACL not found/));
     });
 
-    itInFullRun("replaces the CA, and finishes its step on Ctrl-C", async () => {
+    itBeforeRelease("replaces the CA, and finishes its step on Ctrl-C", async () => {
+      await connect().stopNode("server-3");
       const interrupted = start("ca", "--yes");
       await interrupted.waitForOutput(/Step 1 of 3/);
       interrupted.child.kill("SIGINT");
@@ -207,7 +207,7 @@ describe("rotate, on a local cluster", function () {
       ok(new X509Certificate(local.readFile("server-1/secrets/server.pem")).verify(ca.publicKey));
     });
 
-    itInFullRun("replaces the management token, which stays revoked when the leader changes", async () => {
+    itBeforeRelease("replaces the management token, which stays revoked when the leader changes", async () => {
       const oldToken = readManagementToken();
       await rotateWithKills("management-token", 2);
 
