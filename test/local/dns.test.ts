@@ -5,6 +5,7 @@ import { once } from "events";
 import { setTimeout as sleep } from "timers/promises";
 import { renderStubDomain } from "../../components/kubernetes/add-ons/stub-domain";
 import { ports } from "../../lib/consul/config/node-config";
+import { mapConcurrently } from "../../lib/util/collections";
 import { useCluster } from "../support/local/cluster";
 import { coreDnsPort, startCoreDns } from "../support/local/coredns";
 import { queryDns, Reply } from "../support/local/dns-client";
@@ -203,22 +204,28 @@ describe("DNS for pods", function () {
 
     await moveTo("10.0.0.8");
     // A longer log takes longer to replay.
-    for (let i = 0; i < 500; i++) await cluster.api("server-1").put(`kv/load/${i}`, "x");
+    const keys = Array.from({ length: 5000 }, (_, i) => `kv/load/${i}`);
+    await mapConcurrently(keys, 50, (key) => cluster.api("server-1").put(key, "x"));
     await moveTo("10.0.0.9");
 
+    // Once every server has a Raft snapshot of the move, more waiting changes nothing.
     const moveIndex = Number((await readRaftStats(await cluster.waitForLeader())).last_log_index);
-    await cluster.waitFor("a server has no Raft snapshot of the move", async () => {
-      for (const server of servers) ok(Number((await readRaftStats(server)).last_snapshot_index) >= moveIndex, server);
-    });
-
-    await Promise.all(servers.map((name) => cluster.kill(name)));
-    for (const name of servers) cluster.start(name);
+    const hasSnapshot = async (server: string) =>
+      Number((await readRaftStats(server)).last_snapshot_index) >= moveIndex;
+    for (const deadline = Date.now() + 120_000; Date.now() < deadline; await sleep(1000)) {
+      if ((await Promise.all(servers.map(hasSnapshot))).every(Boolean)) break;
+    }
 
     const answers: string[] = [];
-    for (const deadline = Date.now() + 120_000; answers.length < 200 && Date.now() < deadline;) {
-      await sleep(10);
-      const reply = await queryDns(agent, "moved.service.consul").catch(() => undefined);
-      if (reply && reply.rcode !== "SERVFAIL") answers.push(addresses(reply).join() || reply.rcode);
+    for (let outage = 1; outage <= 3; outage++) {
+      await Promise.all(servers.map((name) => cluster.kill(name)));
+      for (const name of servers) cluster.start(name);
+
+      for (const deadline = Date.now() + 120_000; answers.length < outage * 200 && Date.now() < deadline;) {
+        await sleep(10);
+        const reply = await queryDns(agent, "moved.service.consul").catch(() => undefined);
+        if (reply && reply.rcode !== "SERVFAIL") answers.push(addresses(reply).join() || reply.rcode);
+      }
     }
     deepEqual([...new Set(answers)], ["10.0.0.9"]);
   });
