@@ -15,7 +15,7 @@ import { cloudAssistantLimits } from "../../lib/transport/encrypted-exchange";
 import { useContentsCluster } from "../support/local/contents-cluster";
 import { app, loadStack, StackSettings } from "../support/project/contents-project";
 import { Files, writeFiles } from "../support/project/files";
-import { isFullRun } from "../support/runner/scope";
+import { isWeeklyRun } from "../support/runner/scope";
 
 /** Text that does not compress. */
 const noise = (label: string, length: number): string =>
@@ -185,7 +185,7 @@ describe("the contents sync on three servers", function () {
     };
 
     // Even with the shorter values, either set of keys is several times as much as ten commands can carry.
-    const [ownLength, otherLength] = isFullRun ? [500, 2000] : [100, 200];
+    const [ownLength, otherLength] = isWeeklyRun ? [500, 2000] : [100, 200];
     await test.consul.putKeys(
       generate(10_000, (i) => [`config/${i % 100}/other-${i}`, noise(`other ${i}`, otherLength)]),
     );

@@ -15,13 +15,13 @@ import { runTimeline } from "../support/controller/model/timeline";
 import { nodeAddresses } from "../support/controller/model/world";
 import { shop } from "../support/controller/pod-objects";
 import { useCluster } from "../support/local/cluster";
-import { itInFullRun } from "../support/runner/scope";
+import { itWeekly } from "../support/runner/scope";
 
 const timelines = [
   { seed: 11, events: ["the token is revoked while in use"], define: it },
   { seed: 231, events: ["a node loses power", "a container hangs"], define: it },
-  { seed: 9, events: ["an agent stops", "a node enters maintenance"], define: itInFullRun },
-  { seed: 146, events: ["all servers stop", "an instance enters maintenance"], define: itInFullRun },
+  { seed: 9, events: ["an agent stops", "a node enters maintenance"], define: itWeekly },
+  { seed: 146, events: ["all servers stop", "an instance enters maintenance"], define: itWeekly },
 ];
 
 /** A datacenter with one instance, for the requests that the controller avoids. */
@@ -97,7 +97,7 @@ describe("the controller's model of Consul, replayed on a real cluster", functio
     await new Replay(cluster).run(steps);
   });
 
-  itInFullRun("agrees that a change without a leader blocks a heartbeat, and is synced later", async () => {
+  it("agrees that a change without a leader blocks a heartbeat, and is synced later", async () => {
     const { datacenter, steps, send } = await startScript();
     datacenter.setServers("no leader");
     await send(applicationToken, "check/register", defineCheck("pod:late"));

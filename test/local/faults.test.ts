@@ -8,6 +8,7 @@ import { killLeaderDuringLookups } from "../support/scenarios/local/leader";
 import { lostQuorum, pausedLeader, wipedFollower } from "../support/scenarios/local/servers";
 import { unauthorizedJoins } from "../support/scenarios/local/unauthorized-clients";
 import { Measurements, runScenario, Scenario, TrafficSet } from "../support/scenarios/runner";
+import { itWeekly } from "../support/runner/scope";
 
 describe("the scenarios of `npm run drill`", function () {
   this.timeout(600_000);
@@ -24,12 +25,12 @@ describe("the scenarios of `npm run drill`", function () {
     return measurements;
   }
 
-  it("killing a server loses services if they are registered on the servers", () => verify(servicesOnServers));
+  itWeekly("killing a server loses services if they are registered on the servers", () => verify(servicesOnServers));
   it("killing a server loses nothing if services are registered on the agents", () => verify(servicesOnAgents));
-  it("killing the leader pauses writes and fails no lookup", () => verify(killLeaderDuringLookups(4)));
+  itWeekly("killing the leader pauses writes and fails no lookup", () => verify(killLeaderDuringLookups(4)));
   it("freezing the leader fails no lookup and loses no key", () => verify(pausedLeader));
   it("killing two servers stops writes but not lookups or stale reads, and loses no key", () => verify(lostQuorum));
-  it("a server that lost its disk recovers from its peers", () => verify(wipedFollower));
+  itWeekly("a server that lost its disk recovers from its peers", () => verify(wipedFollower));
 
   it("a quick agent restart goes unnoticed, and an agent never appears as two nodes", async () => {
     // A leaving agent may re-register immediately, and then its leave is not observed.
@@ -38,6 +39,6 @@ describe("the scenarios of `npm run drill`", function () {
     ok(leave > 0, "`consul leave` had no visible effect");
   });
 
-  it("the cluster recovers on its own after all nodes are killed", () => verify(blackout));
+  itWeekly("the cluster recovers on its own after all nodes are killed", () => verify(blackout));
   it("unauthorized clients are rejected with an error and gain no access", () => verify(unauthorizedJoins));
 });

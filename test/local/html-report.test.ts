@@ -100,9 +100,9 @@ describe("the HTML report, in a real browser", function () {
   it("is written by a drill, with its plots", async () => {
     const file = join(programDir, ".local/drill.html");
     rmSync(file, { force: true });
-    const args = ["hack/run.js", "drill", "blackout", "accident"];
+    const args = ["hack/run.js", "drill", "accident"];
 
-    // Exit code 1 (a violated guarantee) is accepted here. faults.test.ts checks the guarantees, and runs alone.
+    // Exit code 1 (a violated guarantee) is accepted here. faults.test.ts checks the guarantees.
     let drillErrors = "";
     await promisify(execFile)(process.execPath, args, { cwd: programDir }).catch((error: unknown) => {
       const { code, stderr } = error as { code: number; stderr: string };

@@ -8,6 +8,7 @@ import { loopbackConfig } from "../../cli/local-cluster/supervisor";
 import { programDir } from "../../cli/project/paths";
 import { reservePrefix } from "../support/local/addresses";
 import { createTempDir } from "../support/runner/temp-dir";
+import { itWeekly } from "../support/runner/scope";
 
 const prefix = reservePrefix();
 
@@ -85,7 +86,7 @@ describe("Ctrl-C", function () {
     ["failover", /start 1 of 5, this program/],
     ["program", /1 of 3/],
   ] as const) {
-    it(`stops a running ${bench} benchmark`, async () => {
+    itWeekly(`stops a running ${bench} benchmark`, async () => {
       const { child, waitForOutput, getOutput } = startScript("run bench", [bench]);
       await waitForOutput(progressPattern);
       await interrupt(child, getOutput);

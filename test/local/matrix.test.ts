@@ -4,6 +4,7 @@ import { allCells, formatCellId, MatrixRunner } from "../../hack/matrix/runner";
 import { buildTool } from "../../hack/tools/build";
 import { resolveTestedConsul } from "../support/runner/consul-binary";
 import { useTempDir } from "../support/runner/temp-dir";
+import { isWeeklyRun, itWeekly } from "../support/runner/scope";
 
 /** A sample of `npm run drill -- matrix` that covers each fault and each outcome, using cells that take seconds. */
 const expectedOutcomes: Readonly<Record<string, CellResult["outcome"] | "done or stopped">> = {
@@ -23,6 +24,11 @@ const expectedOutcomes: Readonly<Record<string, CellResult["outcome"] | "done or
   "more/clock": "stopped",
 };
 
+/** The faults that no other file injects during an operation. Three cells run at a time. */
+const releaseCells = ["tokens/behind", "snapshot/full", "more/clock"];
+
+const isSelected = (name: string): boolean => (isWeeklyRun ? name in expectedOutcomes : releaseCells.includes(name));
+
 describe("the fault matrix", function () {
   this.timeout("30m");
   const directory = useTempDir();
@@ -34,7 +40,7 @@ describe("the fault matrix", function () {
     await resolveTestedConsul();
     await buildTool("porcupine");
 
-    const selected = allCells.filter((id) => formatCellId(id) in expectedOutcomes);
+    const selected = allCells.filter((id) => isSelected(formatCellId(id)));
     const results = await matrix.run(selected, 3, () => undefined);
     cells = new Map(results.map((cell) => [formatCellId(cell), cell]));
   });
@@ -42,7 +48,9 @@ describe("the fault matrix", function () {
   after(() => matrix.stop());
 
   for (const [name, outcome] of Object.entries(expectedOutcomes)) {
-    it(`${name}: ${outcome}`, function () {
+    const test = releaseCells.includes(name) ? it : itWeekly;
+
+    test(`${name}: ${outcome}`, function () {
       const cell = cells.get(name);
       if (cell?.outcome === "not run") this.skip();
       ok(cell && outcome.split(" or ").includes(cell.outcome), `${cell?.outcome ?? "not run"}: ${cell?.said ?? ""}`);

@@ -20,7 +20,6 @@ import { eventually } from "../support/harness/health";
 import { reservePrefix } from "../support/local/addresses";
 import { LegacyCluster } from "../support/local/legacy-cluster";
 import { legacyTokens } from "../support/local/tls-migration";
-import { itInFullRun } from "../support/runner/scope";
 import { useTempDir } from "../support/runner/temp-dir";
 
 const prefix = reservePrefix();
@@ -170,42 +169,39 @@ describe("auditing a cluster that allows by default", function () {
     deepEqual([members.map(({ name }) => name), orphans], [["server"], []]);
   });
 
-  itInFullRun(
-    "finds the catalog entry that an agent writes while it leaves, and that a restart makes permanent",
-    async () => {
-      const client = legacy.api("client");
-      let tag = 0;
-      const registerWeb = () => client.put("agent/service/register", { Name: "web", Tags: [String(tag++)] });
+  it("finds the catalog entry that an agent writes while it leaves, and that a restart makes permanent", async () => {
+    const client = legacy.api("client");
+    let tag = 0;
+    const registerWeb = () => client.put("agent/service/register", { Name: "web", Tags: [String(tag++)] });
 
-      // Repeats if the leader's periodic reconciliation happens to run between the leave and the restart.
-      await eventually("the node is orphaned", async () => {
-        legacy.start("client");
-        await eventually("the client is in the catalog", async () => {
-          await registerWeb();
-          equal((await api.get<unknown[]>("health/node/client")).length, 1);
-        });
-
-        const leaving = legacy.stopNode("client");
-        while (
-          await registerWeb().then(
-            () => true,
-            () => false,
-          )
-        );
-        await leaving;
-        const { leaving: beforeRestart } = await queryNodes();
-
-        await legacy.stopNode("server");
-        legacy.start("server");
-        await eventually("the server accepts writes", () => register("billing"));
-
-        const node = [{ name: "client", address: `${prefix}.2` }];
-        deepEqual([beforeRestart, (await queryNodes()).orphans], [node, node]);
+    // Repeats if the leader's periodic reconciliation happens to run between the leave and the restart.
+    await eventually("the node is orphaned", async () => {
+      legacy.start("client");
+      await eventually("the client is in the catalog", async () => {
+        await registerWeb();
+        equal((await api.get<unknown[]>("health/node/client")).length, 1);
       });
-      equal((await api.get<unknown[]>("health/service/web?passing")).length, 1, "the dead instance is served");
 
-      await api.put("catalog/deregister", { Node: "client" });
-      deepEqual((await queryNodes()).orphans, []);
-    },
-  );
+      const leaving = legacy.stopNode("client");
+      while (
+        await registerWeb().then(
+          () => true,
+          () => false,
+        )
+      );
+      await leaving;
+      const { leaving: beforeRestart } = await queryNodes();
+
+      await legacy.stopNode("server");
+      legacy.start("server");
+      await eventually("the server accepts writes", () => register("billing"));
+
+      const node = [{ name: "client", address: `${prefix}.2` }];
+      deepEqual([beforeRestart, (await queryNodes()).orphans], [node, node]);
+    });
+    equal((await api.get<unknown[]>("health/service/web?passing")).length, 1, "the dead instance is served");
+
+    await api.put("catalog/deregister", { Node: "client" });
+    deepEqual((await queryNodes()).orphans, []);
+  });
 });

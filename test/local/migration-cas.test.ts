@@ -6,6 +6,7 @@ import { reservePrefix } from "../support/local/addresses";
 import { Migration } from "../support/local/migration";
 import { buildTlsConfig, runConsul } from "../support/local/tls-migration";
 import { createTempDir } from "../support/runner/temp-dir";
+import { itWeekly } from "../support/runner/scope";
 
 type Config = Readonly<Record<string, unknown>>;
 
@@ -113,7 +114,9 @@ describe("migrating a cluster with TLS", function () {
   });
 
   for (const [title, createVariant] of Object.entries(variants)) {
-    it(`works with ${title}`, async () => {
+    const test = createVariant === useIntermediateCa ? itWeekly : it;
+
+    test(`works with ${title}`, async () => {
       const { server, client, legacyTls, prepare } = createVariant(pki, await resolveTestedConsul());
       const settings = { acl: "none", legacyTls };
       migration = new Migration({

@@ -14,7 +14,6 @@ import { stableJson } from "../../lib/util/stable-json";
 import { extractSection } from "../support/docs/documents";
 import { queryDns } from "../support/local/dns-client";
 import { takeSnapshot } from "../support/local/snapshots";
-import { describeInFullRun } from "../support/runner/scope";
 import { useCluster } from "../support/local/cluster";
 import { useTempDir } from "../support/runner/temp-dir";
 
@@ -86,7 +85,7 @@ describe("alerting rules and dashboard", function () {
   });
 });
 
-describeInFullRun("metrics of a real cluster", function () {
+describe("metrics of a real cluster", function () {
   this.timeout(600_000);
   // Local servers do not get the file from lib/consul/config/host-metrics.ts. Versions without the key omit it.
   const extraConfig = { telemetry: { enable_host_metrics: true } };

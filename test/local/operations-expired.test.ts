@@ -6,6 +6,7 @@ import { fetchServerCertificate } from "../support/harness/trust";
 import { OperationsFixture } from "../support/local/operations";
 import { runInServerShell } from "../support/local/server-shell";
 import { findCommand } from "../support/docs/runbook";
+import { isWeeklyRun, itWeekly } from "../support/runner/scope";
 
 const servers = ["server-1", "server-2", "server-3"];
 const listPeers = "export CONSUL_HTTP_TOKEN_FILE=/etc/consul.management-token\nconsul operator raft list-peers";
@@ -93,7 +94,7 @@ describe("operations: every server certificate has expired", function () {
     await restartEachServer();
   });
 
-  it("recovers a server that was restarted after the expiry and cannot rejoin", async () => {
+  itWeekly("recovers a server that was restarted after the expiry and cannot rejoin", async () => {
     await expireAgain(3);
     await fixture.cluster.restart("server-2");
     await fetchLeader("server-2");
@@ -104,7 +105,7 @@ describe("operations: every server certificate has expired", function () {
   });
 
   it("recovers a cluster that has no leader because all servers were restarted after the expiry", async () => {
-    await expireAgain(2);
+    await expireAgain(4);
     for (const server of servers) await fixture.cluster.restart(server);
     for (const server of servers) await fetchLeader(server);
     await sleep(5000);
@@ -120,7 +121,7 @@ describe("operations: every server certificate has expired", function () {
     await followRunbook({ "consul:logLevel": "debug" });
 
     await fixture.cluster.waitUntilReady();
-    await restartEachServer();
+    if (isWeeklyRun) await restartEachServer();
   });
 
   it("installs no certificate from a clock that is a day ahead, and reissues once the clock is correct", async () => {
@@ -141,6 +142,6 @@ describe("operations: every server certificate has expired", function () {
     for (const expiry of await fetchExpiryTimes()) {
       ok(expiry > Date.now() + 9 * 86_400_000, new Date(expiry).toISOString());
     }
-    await restartEachServer();
+    if (isWeeklyRun) await restartEachServer();
   });
 });

@@ -7,7 +7,7 @@ import { checkData, listViolations, Model, settingKeys, startModel } from "../su
 import { runOperation } from "../support/local/operations-model/operations";
 import { readHealth } from "../support/local/operations-model/operator";
 import { disturbances, generateSequence, Kind, kinds, Operation } from "../support/local/operations-model/sequence";
-import { isFullRun } from "../support/runner/scope";
+import { isWeeklyRun } from "../support/runner/scope";
 
 // A random sequence of day-two commands against real Consul, while applications write, watch and hold a lock. The
 // default has each kind of operation once. MODEL_SEED and MODEL_LENGTH explore further, and MODEL_VERBOSE prints each
@@ -17,10 +17,10 @@ const { MODEL_SEED, MODEL_LENGTH, MODEL_VERBOSE } = process.env;
 /** The default saves, revokes credentials, kills a restore while it writes, recovers, and only then undoes it. */
 const seed = MODEL_SEED ?? "15185";
 const length = Number(MODEL_LENGTH ?? kinds.length);
-/** CI leaves these slow ones to rotate.test.ts, rotate-revert.test.ts, operation-lock.test.ts and server.test.ts. */
-const skippedKinds: readonly Kind[] = isFullRun
+/** Before a release, the slow ones are left to the files of their commands, such as rotate.test.ts. */
+const skippedKinds: readonly Kind[] = isWeeklyRun
   ? []
-  : ["rotate gossip", "rotate agent-token", "revert stack file", "replace", "restart"];
+  : ["rotate gossip", "rotate agent-token", "rotate ca", "revert stack file", "replace", "restart"];
 
 /** Changes settings and may pass the lock on, so that every snapshot differs from the present. */
 async function useCluster(model: Model, { choose }: Operation): Promise<void> {
@@ -101,7 +101,7 @@ describe("day-two commands in a random sequence", function () {
     if (MODEL_SEED === undefined && length >= kinds.length) {
       for (const outcome of [
         ...kinds.filter((kind) => !skippedKinds.includes(kind)),
-        ...disturbances.filter((each) => isFullRun || each !== "second operator"),
+        ...(isWeeklyRun ? disturbances : ["SIGKILL"]),
         "up during a rotation",
       ]) {
         ok(outcome in counts, `the sequence had no ${outcome}`);

@@ -14,8 +14,8 @@ import { reservePrefix } from "../support/local/addresses";
 import { httpGet, Pod, resolvePodEnv } from "../support/local/app-pod";
 import { startCli } from "../support/local/local-project";
 import { Region, Regions, serverNames, startRegions } from "../support/local/peers";
-import { itInFullRun } from "../support/runner/scope";
 import { useCleanups } from "../support/runner/cleanup";
+import { itWeekly } from "../support/runner/scope";
 
 const localPrefix = reservePrefix();
 const remotePrefix = reservePrefix();
@@ -177,14 +177,14 @@ describe("cluster peering between two local clusters", function () {
     await waitForAddresses(primary, "failover-web.query.consul", [localAddress]);
   });
 
-  itInFullRun("connects again after the entry is restored", async () => {
+  it("connects again after the entry is restored", async () => {
     await primary.deployPeers([entry]);
 
     match(await connect(), /^Reconnect prod and prod-dr/);
     await assertReplicating();
   });
 
-  itInFullRun("leaves a working peering alone, and resumes after it is killed", async () => {
+  it("leaves a working peering alone, and resumes after it is killed", async () => {
     const { ID } = await readPeering(primary);
     match(await connect(), /Nothing was changed/);
     equal((await readPeering(primary)).ID, ID);
@@ -198,7 +198,7 @@ describe("cluster peering between two local clusters", function () {
     await assertReplicating();
   });
 
-  itInFullRun("is repaired by its runbook", async () => {
+  it("is repaired by its runbook", async () => {
     const page = regions.prod.open("docs/runbooks/peering-unhealthy.md");
     const restore = await saveSnapshot();
 
@@ -230,7 +230,7 @@ describe("cluster peering between two local clusters", function () {
     await assertReplicating();
   });
 
-  itInFullRun("lets the Spring example call the peer's instance until a local one returns", async function () {
+  it("lets the Spring example call the peer's instance until a local one returns", async function () {
     const jar = await buildExample("spring-app", logToStderr).catch((error: unknown) => {
       if (error instanceof ToolchainMissingError) this.skip();
       throw error;
@@ -253,8 +253,11 @@ describe("cluster peering between two local clusters", function () {
     }
   });
 
-  for (const stack of ["prod", "prod-dr"]) {
-    itInFullRun(`survives a CA rotation and then a rolling restart of ${stack}`, async () => {
+  for (const [stack, test] of [
+    ["prod", it],
+    ["prod-dr", itWeekly],
+  ] as const) {
+    test(`survives a CA rotation and then a rolling restart of ${stack}`, async () => {
       const { ID } = await readPeering(primary);
 
       await regions.prod.run("rotate", "ca", "--stack", stack, "--yes");
@@ -269,7 +272,7 @@ describe("cluster peering between two local clusters", function () {
     });
   }
 
-  itInFullRun("resumes exports after a restore when the leader restarts", async () => {
+  it("resumes exports after a restore when the leader restarts", async () => {
     await register(primary, "billing", localAddress);
     await (
       await saveSnapshot()
@@ -285,7 +288,7 @@ describe("cluster peering between two local clusters", function () {
     await waitForAddresses(secondary, "billing.service.aly-consul.peer.consul", [localAddress]);
   });
 
-  itInFullRun("deploys the dialing stack while the accepting one is down", async () => {
+  it("deploys the dialing stack while the accepting one is down", async () => {
     await whileDown(primary, async () => {
       const progress = await secondary.deployPeers([{ name: "aly-consul", exportedServices: ["web", "private"] }]);
       match(progress, /updated the exported services/);
@@ -294,7 +297,7 @@ describe("cluster peering between two local clusters", function () {
     await waitForAddresses(primary, "private.service.prod-dr.peer.consul", [remoteAddress]);
   });
 
-  itInFullRun("removes everything if the whole setting is removed, while the peer is down", async () => {
+  it("removes everything if the whole setting is removed, while the peer is down", async () => {
     await whileDown(primary, async () => {
       match(await secondary.deployPeers(undefined), /removed the peering with aly-consul/);
     });

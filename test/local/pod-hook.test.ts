@@ -12,7 +12,6 @@ import { SpringDiscovery } from "../../lib/apps/spring-environment";
 import { findOnPath } from "../../lib/util/executable";
 import { buildAppEnv, Hook, Pod, resolvePodEnv, runHook } from "../support/local/app-pod";
 import { useCluster } from "../support/local/cluster";
-import { describeInFullRun, itInFullRun } from "../support/runner/scope";
 
 // The hooks against a real agent. A container is a mount namespace, and the tests register its instances as Spring would.
 // Its hooks run under a PID 1 that, like Java, reaps no orphans. test/local/spring-settings.test.ts uses real Spring.
@@ -226,7 +225,7 @@ describe("the hooks of an application's pod", function () {
 
   testHangAndCrash(() => undefined);
 
-  describeInFullRun("with only BusyBox", () => {
+  describe("with only BusyBox", () => {
     let path: string;
 
     before(function () {
@@ -274,7 +273,7 @@ describe("the hooks of an application's pod", function () {
     );
   });
 
-  itInFullRun("shows a hung instance again when the last other one has gone", async () => {
+  it("shows a hung instance again when the last other one has gone", async () => {
     await addReplica();
     const [container, server] = await startService("orders", 8080);
     server.signal("SIGSTOP");
@@ -380,7 +379,7 @@ describe("the hooks of an application's pod", function () {
     deepEqual(await listDiscoverable(), []);
   });
 
-  itInFullRun("does not take a port with another protocol for a hung one", async () => {
+  it("does not take a port with another protocol for a hung one", async () => {
     await addReplica();
     const container = await createContainer();
     await container.listen(8080, silentServer);

@@ -3,8 +3,8 @@ import fc from "fast-check";
 import { hasDeployJob } from "../../cli/commands/due/patches";
 import { programDir } from "../../cli/project/paths";
 import { DeployOptions, ScheduledStack, Source } from "../support/cli/scheduled-stack";
-import { isFullRun } from "../support/runner/scope";
 import { useCleanupsPerTest } from "../support/runner/cleanup";
+import { isWeeklyRun } from "../support/runner/scope";
 
 const fromPipeline = { environment: { "ci.system": "GitHub", "ci.build.type": "push" } };
 
@@ -296,7 +296,7 @@ describe("the schedule", function () {
         });
         await fc.assert(property, {
           seed: name.length,
-          numRuns: isFullRun ? 10 : 2,
+          numRuns: isWeeklyRun ? 10 : 2,
           plugins: [fc.unbiased()],
           endOnFailure: true,
         });

@@ -7,7 +7,7 @@ import { eventually } from "../support/harness/health";
 import { Prod, startProd } from "../support/docs/prod";
 import { reservePrefix } from "../support/local/addresses";
 import { CliResult, killCliAt, startCli, underWriteLoad } from "../support/local/local-project";
-import { describeInFullRun, itInFullRun } from "../support/runner/scope";
+import { itWeekly } from "../support/runner/scope";
 
 const prefix = reservePrefix();
 
@@ -60,7 +60,7 @@ describe("server, on a local cluster under write load", function () {
       defer(() => prod.stop());
     });
 
-    itInFullRun("rejects requests that cannot work", async () => {
+    it("rejects requests that cannot work", async () => {
       const cases: [RegExp, ...string[]][] = [
         [/unknown server "consul-9"\. The servers are consul-1, /, "restart", "consul-9"],
         [/--reboot is for servers on ECS, but these are local processes/, "restart", "--reboot"],
@@ -76,7 +76,7 @@ describe("server, on a local cluster under write load", function () {
       }
     });
 
-    itInFullRun("restarts all servers, although one hangs and the command is killed", async () => {
+    it("restarts all servers, although one hangs and the command is killed", async () => {
       const before = readPids();
       prod.signal("consul-3", "SIGSTOP");
       await eventually("consul-3 is alive", async () => {
@@ -93,7 +93,7 @@ describe("server, on a local cluster under write load", function () {
       for (const { Node } of await listVoters()) notEqual(readPids()[Node]?.pid, before[Node]?.pid);
     });
 
-    itInFullRun("stops no server while another is down, and starts that one as in its runbook", async () => {
+    it("stops no server while another is down, and starts that one as in its runbook", async () => {
       const page = prod.open("docs/runbooks/server-down.md");
       await killServer("consul-2");
       const before = readPids();
@@ -118,35 +118,32 @@ describe("server, on a local cluster under write load", function () {
       page.assertComplete();
     });
 
-    itInFullRun(
-      "replaces a server with corrupt data as in its runbook, although it is killed at each step",
-      async () => {
-        const page = prod.open("docs/runbooks/corrupt-data.md");
-        const data = join(prod.directory, "consul-2/data");
-        const [, old] = await listVoters();
-        const corrupt = "corrupt\n".repeat(8192);
+    it("replaces a server with corrupt data as in its runbook, although it is killed at each step", async () => {
+      const page = prod.open("docs/runbooks/corrupt-data.md");
+      const data = join(prod.directory, "consul-2/data");
+      const [, old] = await listVoters();
+      const corrupt = "corrupt\n".repeat(8192);
 
-        await killServer("consul-2");
-        writeFileSync(join(data, "raft/raft.db"), corrupt);
-        equal((await run("restart", "consul-2")).status, 1);
+      await killServer("consul-2");
+      writeFileSync(join(data, "raft/raft.db"), corrupt);
+      equal((await run("restart", "consul-2")).status, 1);
 
-        await underLoad(async () => {
-          await page.run("consul-alicloud logs");
-          await page.run("consul-alicloud status", { status: 1, retry: true });
-          for (const step of [/Step 1 of 3/, /Step 2 of 3/]) await killAt(step, "replace", "consul-2");
-          await page.run("server replace");
-          await page.run("consul-alicloud status", { retry: true });
-        });
-        page.assertComplete();
+      await underLoad(async () => {
+        await page.run("consul-alicloud logs");
+        await page.run("consul-alicloud status", { status: 1, retry: true });
+        for (const step of [/Step 1 of 3/, /Step 2 of 3/]) await killAt(step, "replace", "consul-2");
+        await page.run("server replace");
+        await page.run("consul-alicloud status", { retry: true });
+      });
+      page.assertComplete();
 
-        const [copy = "", ...others] = readdirSync(data).filter((name) => name.startsWith("replaced-"));
-        deepEqual([readFileSync(join(data, copy, "raft/raft.db"), "utf8"), others], [corrupt, []]);
-        notEqual((await listVoters())[1]?.ID, old?.ID);
-        match(readdirSync(join(prod.directory, "snapshots/on-demand")).join(), /consul-[13]\.safety\.snap/);
-      },
-    );
+      const [copy = "", ...others] = readdirSync(data).filter((name) => name.startsWith("replaced-"));
+      deepEqual([readFileSync(join(data, copy, "raft/raft.db"), "utf8"), others], [corrupt, []]);
+      notEqual((await listVoters())[1]?.ID, old?.ID);
+      match(readdirSync(join(prod.directory, "snapshots/on-demand")).join(), /consul-[13]\.safety\.snap/);
+    });
 
-    it("replaces the leader, although it is killed after the stop and after the start", async () => {
+    itWeekly("replaces the leader, although it is killed after the stop and after the start", async () => {
       const leader = await eventually("no leader", async () => {
         const address = await prod.api("node-1").get<string>("status/leader");
         const peer = (await listVoters()).find(({ Address }) => Address === address);
@@ -164,7 +161,7 @@ describe("server, on a local cluster under write load", function () {
     });
   });
 
-  describeInFullRun("of five servers", () => {
+  describe("of five servers", () => {
     const defer = useCleanups();
     before(async () => {
       prod = await startProd(prefix, { servers: 5 });

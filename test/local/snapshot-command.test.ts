@@ -18,8 +18,8 @@ import { mapConcurrently } from "../../lib/util/collections";
 import { Transport } from "../../lib/transport/transport";
 import { Token, useSnapshotCluster } from "../support/local/snapshot-cluster";
 import { takeSnapshot } from "../support/local/snapshots";
-import { itInFullRun } from "../support/runner/scope";
 import { runSnapshotProcess } from "../support/cli/snapshot-actions";
+import { itWeekly } from "../support/runner/scope";
 
 const servers = ["server-1", "server-2", "server-3"];
 
@@ -292,13 +292,13 @@ describe("the snapshot command on a local cluster", function () {
   });
 
   const phases = [
-    { phase: "reading the current state", flags: [], test: itInFullRun },
-    { phase: "comparing the snapshot", flags: [], test: itInFullRun },
-    { phase: "taking a safety snapshot", flags: [], test: itInFullRun },
+    { phase: "reading the current state", flags: [], test: itWeekly },
+    { phase: "comparing the snapshot", flags: [], test: itWeekly },
+    { phase: "taking a safety snapshot", flags: [], test: itWeekly },
     { phase: "verifying the CA", flags: [], test: it },
-    { phase: "recording the current tokens", flags: ["--full-state"], test: itInFullRun },
+    { phase: "recording the current tokens", flags: ["--full-state"], test: itWeekly },
     { phase: "taking a safety snapshot and restoring", flags: ["--full-state"], test: it },
-    { phase: "verifying the CA", flags: ["--full-state"], test: itInFullRun },
+    { phase: "verifying the CA", flags: ["--full-state"], test: itWeekly },
   ];
   for (const { phase, flags, test } of phases) {
     test(`resumes ${["restore", ...flags].join(" ")} after a kill while ${phase}`, async () => {
@@ -390,7 +390,7 @@ describe("the snapshot command on a local cluster", function () {
     await cluster.waitFor("the agent has no certificate", () => cluster.api("agent-1").get("kv/config/a"));
   });
 
-  itInFullRun("keeps the new cluster once the loss is accepted", async () => {
+  it("keeps the new cluster once the loss is accepted", async () => {
     await loseAllDisks();
 
     match((await consul.run((session) => Promise.resolve(acceptLoss(session)))).text, /^Accepted/m);
@@ -401,7 +401,7 @@ describe("the snapshot command on a local cluster", function () {
     deepEqual(await consul.findProblems(), []);
   });
 
-  itInFullRun("saves, verifies and restores 500 MB in bounded memory", async () => {
+  itWeekly("saves, verifies and restores 500 MB in bounded memory", async () => {
     const keys = Array.from({ length: 1000 }, (_, i) => `large/${i}`);
     await mapConcurrently(keys, 4, (key) => putKey(key, randomBytes(500_000)));
     const file = join(directory, "large.snap");

@@ -8,16 +8,18 @@ import { buildAppEnv, httpGet, Pod, resolvePodEnv, runHook } from "../support/lo
 import { listDistinct, startRecordingProxy } from "../support/local/recording-proxy";
 import { buildSpringCommand } from "../support/local/spring";
 import { useCluster } from "../support/local/cluster";
+import { itWeekly } from "../support/runner/scope";
 
 type Env = Record<string, string>;
 
 const token = "0de50000-0000-4000-8000-0000000000d4";
 
+/** The release tier runs every test on one version for each mode, and on the others only what differs. */
 const versions = [
-  { version: "5.1", example: "spring-stock", mode: "heartbeat", registersAgain: false },
-  { version: "5.0", example: "spring-stock-5.0", mode: "heartbeat", registersAgain: false },
-  { version: "4.3", example: "spring-stock-4.3", mode: "heartbeat", registersAgain: true },
-  { version: "2.2", example: "spring-stock-2.2", mode: "http-check", registersAgain: false },
+  { version: "5.1", example: "spring-stock", mode: "heartbeat", registersAgain: false, test: it },
+  { version: "5.0", example: "spring-stock-5.0", mode: "heartbeat", registersAgain: false, test: itWeekly },
+  { version: "4.3", example: "spring-stock-4.3", mode: "heartbeat", registersAgain: true, test: itWeekly },
+  { version: "2.2", example: "spring-stock-2.2", mode: "http-check", registersAgain: false, test: it },
 ] as const;
 
 describe("an unchanged Spring service with consul:springDiscovery", function () {
@@ -78,8 +80,11 @@ describe("an unchanged Spring service with consul:springDiscovery", function () 
   const waitForPassing = (...addresses: string[]) =>
     cluster.waitFor("other instances pass", async () => deepEqual(await listPassing(), addresses), 120);
 
-  for (const mode of ["none", "heartbeat"] as const) {
-    it(`sends the same requests as the callee of the availability table: ${mode}`, async function () {
+  for (const [mode, test] of [
+    ["none", itWeekly],
+    ["heartbeat", it],
+  ] as const) {
+    test(`sends the same requests as the callee of the availability table: ${mode}`, async function () {
       async function record(command: readonly string[]): Promise<object> {
         const { address } = cluster.node("agent-1");
         const proxy = await startRecordingProxy(address);
@@ -108,7 +113,7 @@ describe("an unchanged Spring service with consul:springDiscovery", function () 
     });
   }
 
-  for (const { version, example, mode, registersAgain } of versions) {
+  for (const { version, example, mode, registersAgain, test } of versions) {
     describe(`version ${version} with ${mode}`, () => {
       const contextPath = { SERVER_SERVLET_CONTEXTPATH: "/shop" };
       const get = async (path: string) => (await httpGet(newAddress, `/shop${path}`)).body;
@@ -122,7 +127,7 @@ describe("an unchanged Spring service with consul:springDiscovery", function () 
       });
       after(removePods);
 
-      it("moves callers to a new pod on the same node before the old one stops", async () => {
+      test("moves callers to a new pod on the same node before the old one stops", async () => {
         const management = { MANAGEMENT_SERVER_PORT: "8081", MANAGEMENT_SERVER_ADDRESS: oldAddress };
         const oldEnv = { ...buildEnv(mode, oldAddress), ...contextPath, ...management };
         await rejects(runHook("startupProbe", env), /no passing instance/);
@@ -140,7 +145,7 @@ describe("an unchanged Spring service with consul:springDiscovery", function () 
         deepEqual(await listPassing(), [newAddress]);
       });
 
-      it("stays healthy and live while its agent is down, and passes again afterwards", async () => {
+      test("stays healthy and live while its agent is down, and passes again afterwards", async () => {
         await runHook("livenessProbe", env);
         await runHook("livenessProbe", { ...env, CONSUL_HTTP_TOKEN: "revoked" });
 
@@ -155,7 +160,9 @@ describe("an unchanged Spring service with consul:springDiscovery", function () 
         await cluster.waitFor("the instance does not pass", () => runHook("startupProbe", env));
       });
 
-      it(`${registersAgain ? "registers again" : "fails its liveness probe"} if the agent loses it`, async () => {
+      const testLoss = registersAgain ? it : test;
+      testLoss(`${registersAgain ? "registers again" : "fails its liveness probe"} if the agent loses it`, async () => {
+        if (pods.length === 0) pod = await startPod(command, env);
         await removeRegistrations();
 
         if (!registersAgain) {
@@ -168,7 +175,7 @@ describe("an unchanged Spring service with consul:springDiscovery", function () 
         await cluster.waitFor("the instance does not pass", () => runHook("startupProbe", env));
       });
 
-      it("leaves discovery when it is killed, although another service gets its address", async () => {
+      test("leaves discovery when it is killed, although another service gets its address", async () => {
         const other = createServer(({ url = "" }, response) =>
           response.writeHead(url.endsWith("/actuator/health") ? 200 : 404).end(),
         );

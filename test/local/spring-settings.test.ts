@@ -10,6 +10,7 @@ import { useCluster } from "../support/local/cluster";
 import { buildSpringCommand } from "../support/local/spring";
 import { buildExampleOrSkip } from "../support/runner/tools";
 import { classifiedProperties, relevantProperty } from "../support/fixtures/spring-properties";
+import { itWeekly } from "../support/runner/scope";
 
 // Real Spring with settings of its own. test/local/pod-hook.test.ts tests the hooks without a JVM.
 
@@ -208,7 +209,7 @@ describe("a Spring service with settings of its own", function () {
     await waitForStartup(env);
   });
 
-  it("is accepted with a random instance-id in KV", async function () {
+  itWeekly("is accepted with a random instance-id in KV", async function () {
     const instanceId = "${spring.application.name}:${random.value}";
     await cluster.api("server-1").put("kv/config/application/data", `${discovery}.instance-id: ${instanceId}\n`);
 

@@ -7,8 +7,8 @@ import { ports } from "../../lib/consul/config/node-config";
 import { eventually } from "../support/harness/health";
 import { coreDnsPort, startCoreDns, startNodeLocalCache } from "../support/local/coredns";
 import { queryDns, Reply } from "../support/local/dns-client";
-import { describeInFullRun } from "../support/runner/scope";
 import { useTempDir } from "../support/runner/temp-dir";
+import { describeWeekly } from "../support/runner/scope";
 
 const soa: Answer = { type: "SOA", name: "consul", ttl: 0, data: { mname: "ns.consul", rname: "hostmaster.consul" } };
 
@@ -21,7 +21,7 @@ const agentResponses = {
 
 // Runs the stub domain in the oldest supported CoreDNS and in the newest, in front of a fake Consul agent.
 for (const [i, tool] of (["coredns-oldest", "coredns"] as const).entries()) {
-  const describeBuild = tool === "coredns" ? describe : describeInFullRun;
+  const describeBuild = tool === "coredns" ? describe : describeWeekly;
 
   describeBuild(`the stub domain in ${tool}`, function () {
     this.timeout(600_000); // CoreDNS may have to be built first

@@ -2,6 +2,7 @@ import { equal, ok } from "assert/strict";
 import { setTimeout as sleep } from "timers/promises";
 import { Instance } from "./example";
 import { Fixture, initialGreeting, printDuration } from "./fixture";
+import { itWeekly } from "../../runner/scope";
 
 const unusableValues = {
   empty: "",
@@ -31,7 +32,9 @@ export function testConfiguration(fixture: Fixture): void {
     });
 
     for (const [description, value] of Object.entries(unusableValues)) {
-      it(`keeps serving, sending heartbeats and watching if the value is ${description}`, async () => {
+      const test = ["empty", "invalid YAML"].includes(description) ? it : itWeekly;
+
+      test(`keeps serving, sending heartbeats and watching if the value is ${description}`, async () => {
         const instance = await fixture.getSharedInstance();
         const { starts } = instance.process;
 
