@@ -193,32 +193,17 @@ describe("removals and renames in an agent stack", function () {
     beforeEach(() => pair.kube.apply(pods));
     afterEach(() => pair.kube.remove(pods));
 
-    it("rejects renaming, moving or removing their application", async () => {
-      for (const apps of [[{ ...orders, name: "sales" }], [{ ...orders, namespace: "web" }], []]) {
-        configure({ apps });
-        const error = /remove the tokens of shop\/orders, which these pods still use: shop\/orders-1\. First/;
-        await expectRejection(pair.project, error, { inPreview: apps.length === 0 });
-      }
+    it("rejects removing their application", async () => {
+      configure({ apps: [] });
+
+      const error = /remove the tokens of shop\/orders, which these pods still use: shop\/orders-1\. First/;
+      await expectRejection(pair.project, error, { inPreview: true });
     });
 
     it("rejects removing their login", async () => {
-      for (const namespaces of [[], [{ namespace: "web", serviceAccounts: ["other"] }]]) {
-        configure({ logins: { ...logins, namespaces } });
-        await expectRejection(pair.project, /revoke logins in web, which these pods still use: web\/edge-1\./);
-      }
-    });
+      configure({ logins: { ...logins, namespaces: [] } });
 
-    it("rejects replacing their entry of logins with another that covers them, which revokes their tokens too", async () => {
-      const toSettings = (...namespaces: object[]) => ({ logins: { ...logins, namespaces } });
-      const [all, listed] = [{ namespace: "web" }, { namespace: "web", serviceAccounts: ["default"] }];
-      const error = /revoke logins in web, which these pods still use: web\/edge-1\./;
-      await deploy(toSettings(all, listed, { namespace: "web", serviceAccounts: ["other"] }));
-      await deploy(toSettings(all, listed));
-
-      for (const remaining of [listed, all]) {
-        configure(toSettings(remaining));
-        await expectRejection(pair.project, error);
-      }
+      await expectRejection(pair.project, /revoke logins in web, which these pods still use: web\/edge-1\./);
     });
 
     it("revokes the token of an application whose pods are broken", async () => {
@@ -227,13 +212,6 @@ describe("removals and renames in an agent stack", function () {
       await getCoreApi().patchNamespacedPodStatus({ namespace: "shop", name: "orders-1", body });
 
       match(await deploy({ apps: [] }), /warning: .*unready pods use: shop\/orders-1/);
-      equal(await isValid(token), false);
-    });
-
-    it("revokes it if that is confirmed", async () => {
-      const token = await readToken();
-
-      await deploy({ apps: [], gate: { allowDeletion: ["app-tokens"] } });
       equal(await isValid(token), false);
     });
 

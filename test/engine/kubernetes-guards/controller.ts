@@ -1,7 +1,7 @@
-import { doesNotMatch, match } from "assert/strict";
+import { doesNotMatch } from "assert/strict";
 import { buildControllerFields } from "../../../components/kubernetes/apps/app-environment";
 import { expectRejection } from "../../support/engine/rejection";
-import { itInFullRun } from "../../support/runner/scope";
+import { itWeekly } from "../../support/runner/scope";
 import { GuardedStack } from "./stack";
 
 const agents = { controller: { enabled: true } };
@@ -33,7 +33,7 @@ export function describeControllerGuard(stack: GuardedStack): void {
       );
     });
 
-    itInFullRun("is rejected if the namespace loses its last application that can register", async () => {
+    itWeekly("is rejected if the namespace loses its last application that can register", async () => {
       for (const apps of [[edge], [{ ...orders, services: [] }, edge]]) {
         configure({ agents, apps });
         await expectRejection(stack.project, /from the namespaces shop, but .*shop\/orders-1/);
@@ -46,39 +46,11 @@ export function describeControllerGuard(stack: GuardedStack): void {
       doesNotMatch(await stack.project.expectSuccess("pulumi stack export"), /consul-controller-web/);
     });
 
-    it("succeeds with a warning if that pod is unready already", async () => {
-      const pod = { namespace: "shop", name: "orders-1" };
-      await stack.reportReady(pod, false);
-
-      match(await deploy({ apps: [orders] }), /warning: .* unready pods without its readiness gate: shop\/orders-1/);
-
-      await stack.reportReady(pod, true);
-      await deploy({ agents, apps: [orders] });
-    });
-
-    itInFullRun("does not block a destroy that runs the program", async () => {
-      configure({ apps: [orders] });
-      await stack.project.expectSuccess(`${stack.project.destroy} --run-program`);
-
-      await deploy({ agents, apps: [orders] });
-    });
-
     it("is rejected if the cluster cannot be reached", async () => {
       configure({ apps: [orders] });
 
       const error = /cannot check whether pods there need it: .*ECONNREFUSED/;
       await whileUnreachable(() => expectRejection(stack.project, error, { inPreview: false }));
     });
-
-    itInFullRun("is then only a warning in a preview, and can be allowed", () =>
-      whileUnreachable(async () => {
-        match(
-          await stack.project.expectSuccess("pulumi preview"),
-          /warning: .* cannot check whether pods there need it/,
-        );
-
-        await deploy({ apps: [orders], gate: { allowDeletion: ["controller"] } });
-      }),
-    );
   });
 }

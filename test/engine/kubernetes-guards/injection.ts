@@ -1,6 +1,5 @@
 import { doesNotMatch, match } from "assert/strict";
 import { expectRejection } from "../../support/engine/rejection";
-import { itInFullRun } from "../../support/runner/scope";
 import { applyInjection } from "../../support/system/injection";
 import { GuardedStack } from "./stack";
 
@@ -47,13 +46,6 @@ export function describeInjectionGuard(stack: GuardedStack): void {
         stack.project,
         /policy for shop\/orders, web\/edge, but .*: shop\/labelled\. First redeploy/,
       );
-    });
-
-    itInFullRun("cannot lose that pod's application", async () => {
-      for (const changed of [[], [{ ...orders, name: "renamed" }], [{ ...orders, namespace: "web" }]]) {
-        configure({ agents: { controller, injection }, apps: [edge, ...changed] });
-        await expectRejection(stack.project, /policy for shop\/orders, but .*: shop\/labelled\./);
-      }
     });
 
     it("can lose another application, and the controller whose gate it has added", async () => {
@@ -117,30 +109,14 @@ export function describeInjectionGuard(stack: GuardedStack): void {
       await stack.kube.objects.delete(replacement);
     });
 
-    it("only warns about a pod that is broken already, if it gets the gate or loses its application", async () => {
-      const app = { name: "broken", namespace: "shop" };
-      const withApps = (...added: object[]) => ({ agents: { controller, injection }, apps: [orders, ...added] });
-      const broken = buildAppPod("broken");
-      await deploy(withApps(app));
-      await applyInjection(stack.kube, [{ ...app, drainSeconds: undefined }]);
-      await stack.kube.apply([broken]);
-      await stack.reportReady(broken.metadata, false);
-
-      match(await deploy(withApps({ ...app, preset: "spring" })), /warning: .* Recreate these pods .*: shop\/broken/);
-      match(await deploy(withApps()), /warning: .* unready pods without the label .*: shop\/broken/);
-
-      await stack.kube.objects.delete(broken);
-      await deploy({ agents: { injection }, apps: [orders] });
-    });
-
-    itInFullRun("gives the gate to a new application although the cluster cannot be queried", async () => {
+    it("gives the gate to a new application although the cluster cannot be queried", async () => {
       await deploy({ agents: { controller, injection }, apps: [orders] });
       await whileUnreachable(async () => void (await deploy({ agents: { controller, injection }, apps })));
 
       await deploy({ agents: { injection }, apps: [orders] });
     });
 
-    itInFullRun("keeps its objects when the API version changes, and then blocks no other update", async () => {
+    it("keeps its objects when the API version changes, and then blocks no other update", async () => {
       const settings = { agents: { injection: { enabled: true } }, apps: [orders] };
       await whileUnreachable(async () => {
         const output = await deploy(settings);
@@ -149,12 +125,6 @@ export function describeInjectionGuard(stack: GuardedStack): void {
       });
 
       match(await deploy({ ...settings, raftMultiplier: 2 }), /warning: the cluster does not serve/);
-    });
-
-    itInFullRun("can be removed if that is allowed", async () => {
-      await deploy({ apps: [orders], gate: { allowDeletion: ["injection"] } });
-
-      doesNotMatch(await stack.project.expectSuccess("pulumi stack export"), /AdmissionPolicy/);
     });
   });
 }

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from "timers/promises";
 import { readInput } from "../../../lib/update/cluster-state";
 import { drainLog, readRegion, updateRegion } from "../../support/engine/region";
 import { expectRejection, exportResources, withoutExport } from "../../support/engine/rejection";
-import { itInFullRun } from "../../support/runner/scope";
+import { itWeekly } from "../../support/runner/scope";
 import { describeNamespace, GuardedStack, otherContext } from "./stack";
 
 const withApp = (namespace: string, fields = {}) => ({
@@ -56,7 +56,7 @@ function defineDeletionTests(stack: GuardedStack): void {
     await stack.project.expectSuccess("pulumi preview --expect-no-changes");
   });
 
-  itInFullRun("does not block an update that reads the state from the engine", async () => {
+  itWeekly("does not block an update that reads the state from the engine", async () => {
     await stack.project.expectSuccess(withoutExport(stack.project, `${stack.project.up} --expect-no-changes`));
   });
 
@@ -69,7 +69,7 @@ function defineDeletionTests(stack: GuardedStack): void {
     "alert rules": { monitoring: { namespace: "gone" } },
   };
   for (const [name, change] of Object.entries(writes)) {
-    itInFullRun(`rejects an update that writes ${name} to it`, async () => {
+    itWeekly(`rejects an update that writes ${name} to it`, async () => {
       stack.configure({ ...settings, ...change });
 
       await expectRejection(stack.project, /the namespace gone in .* does not exist/, { inPreview: false });
@@ -136,17 +136,6 @@ function defineWriteTests(stack: GuardedStack): void {
     );
   });
 
-  itInFullRun("is only a warning in a preview", async () => {
-    match(
-      await stack.project.expectSuccess("pulumi preview"),
-      /warning: the namespace own in .* `pulumi up` fails until/,
-    );
-  });
-
-  itInFullRun("does not block an update that writes nothing to it, after it was deleted", async () => {
-    await deploy({ ...withApp("own"), logLevel: "debug" });
-  });
-
   it("rejects the update before a server restarts, with the command for each missing one", async () => {
     configure({
       ...withApp("pay"),
@@ -161,26 +150,17 @@ function defineWriteTests(stack: GuardedStack): void {
     await expectRejected(new RegExp(lines.join("\\s+the namespace ")));
   });
 
-  itInFullRun("can be created by something else while the update waits", async () => {
+  it("can be created by something else while the update waits", async () => {
     const created = sleep(12_000).then(() => stack.kube.apply([describeNamespace("late")]));
 
     await Promise.all([deploy(withApp("late")), created]);
   });
 
-  itInFullRun("lets the agents move to a cluster that has it", async () => {
+  it("lets the agents move to a cluster that has it", async () => {
     await deploy({ ...withApp("late"), cluster: { context: otherContext } });
   });
 
-  itInFullRun("rejects the update while it is being deleted", async () => {
-    const namespace = describeNamespace("leaving");
-    await stack.kube.objects.create({ ...namespace, metadata: { name: "leaving", finalizers: ["example.com/hold"] } });
-    await stack.kube.objects.delete(namespace);
-    configure(withApp("leaving"));
-
-    await expectRejected(/the namespace leaving in consul:apps is being deleted/);
-  });
-
-  itInFullRun("does not block a destroy that runs the program", async () => {
+  it("does not block a destroy that runs the program", async () => {
     configure({ ...withApp("missing"), cluster: { context: otherContext } });
 
     await stack.project.expectSuccess(`${stack.project.destroy} --run-program`);

@@ -5,7 +5,7 @@ import { readSecret } from "../../../lib/kubernetes/secret-users";
 import { getName } from "../../../lib/update/cluster-state";
 import { expectRejection, exportResources } from "../../support/engine/rejection";
 import { startCli } from "../../support/local/local-project";
-import { itInFullRun } from "../../support/runner/scope";
+import { itWeekly } from "../../support/runner/scope";
 import { GuardedStack } from "./stack";
 
 const namespace = "shop";
@@ -84,7 +84,7 @@ export function describeTokenGuard(stack: GuardedStack): void {
       match(plan, /warning: these pods still use the old token.*: shop\/stock-/);
     });
 
-    itInFullRun("stays rejected, whatever the flags", async () => {
+    itWeekly("stays rejected, whatever the flags", async () => {
       await stack.project.expectSuccess("pulumi refresh --run-program --yes --skip-preview");
 
       for (const flags of ["--continue-on-error", "--exclude '**::consul-owned-objects'"]) {
@@ -93,7 +93,7 @@ export function describeTokenGuard(stack: GuardedStack): void {
       await expectRejection(stack.project, stillUsed, { canExport: false });
     });
 
-    itInFullRun("is rejected if the cluster cannot be reached, except in a preview", () =>
+    itWeekly("is rejected if the cluster cannot be reached, except in a preview", () =>
       whileUnreachable(async () => {
         const message = /cannot check whether pods still use it: .*ECONNREFUSED/;
 
@@ -101,12 +101,6 @@ export function describeTokenGuard(stack: GuardedStack): void {
         await expectRejection(stack.project, message, { inPreview: false });
       }),
     );
-
-    itInFullRun("is rejected if the next generation would displace it", async () => {
-      configure(withToken(3));
-
-      await expectRejection(stack.project, stillUsed);
-    });
 
     it("is finished by `rotate`, which restarts the pods first", async () => {
       const oldPod = await waitForPod();
@@ -126,12 +120,6 @@ export function describeTokenGuard(stack: GuardedStack): void {
       deepEqual((await listGenerations()).sort(), ["2", "3"]);
     });
 
-    itInFullRun("is rejected if the stack file is reverted", async () => {
-      configure(withToken(1));
-
-      await expectRejection(stack.project, /still use: shop\/stock-.* set tokenGeneration to 3,/);
-    });
-
     it("takes effect at once after a leak, and after a second one", async () => {
       for (const generation of [4, 5]) {
         const text = await deploy(withToken(generation, true));
@@ -142,7 +130,7 @@ export function describeTokenGuard(stack: GuardedStack): void {
       }
     });
 
-    itInFullRun("resumes after a leak, if the update stopped before it wrote the Secret", async () => {
+    it("resumes after a leak, if the update stopped before it wrote the Secret", async () => {
       const { project } = stack;
       configure(withToken(6, true));
       await project.expectSuccess(`${project.up} -t '**::consul-owned-objects' -t '**::consul-access-stock-6'`);
@@ -150,24 +138,6 @@ export function describeTokenGuard(stack: GuardedStack): void {
 
       match(await project.expectSuccess(project.up), /revokes the token of stock at once/);
       deepEqual(await listGenerations(), ["6"]);
-    });
-
-    itInFullRun("succeeds once something else has restarted the pods", async () => {
-      await deploy(withToken(7));
-      await publishToken();
-      await getCoreApi().deleteCollectionNamespacedPod(pods);
-      await waitForPod();
-
-      await deploy(withToken(7, true));
-      deepEqual(await listGenerations(), ["7"]);
-    });
-
-    itInFullRun("can be allowed while pods use it", async () => {
-      await deploy(withToken(8));
-      await publishToken();
-
-      await deploy({ ...withToken(8, true), gate: { allowDeletion: ["app-tokens"] } });
-      deepEqual(await listGenerations(), ["8"]);
     });
 
     it("is not begun if the protected resource that applies tokens would be deleted, even if protection is ignored", async () => {

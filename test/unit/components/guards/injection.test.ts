@@ -66,6 +66,7 @@ describe("the preflight of the admission policy", () => {
     it("passes it if the pod is broken already", async () => {
       cluster.pods = [describeOrders({}, unready)];
       await check(parse(), parse({}, disabled));
+      match(cluster.warnings.join(), /unready pods without the label .*: shop\/orders-1/);
     });
   });
 
@@ -116,6 +117,7 @@ describe("the preflight of the admission policy", () => {
 
       cluster.pods[0] = describeOrders({}, unready);
       await addGate();
+      match(cluster.warnings.join(), /Recreate these pods .*: shop\/orders-1/);
     });
 
     it("passes an application that has the gate, or once had it in this namespace", async () => {

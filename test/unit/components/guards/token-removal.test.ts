@@ -186,6 +186,11 @@ describe("the preflight of removed tokens", () => {
         after: [billing],
         rejectedFor: "pay/billing-1, pay/unlisted-1",
       },
+      "rejects the removal of an entry although another covers its pods": {
+        before: [toEntry("pay"), billing],
+        after: [toEntry("pay")],
+        rejectedFor: "pay/billing-1",
+      },
       "rejects the whole namespace in place of its account": {
         before: [billing],
         after: [toEntry("pay")],

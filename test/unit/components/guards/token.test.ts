@@ -52,6 +52,7 @@ describe("the preflight of a rotated token", () => {
   it("rejects a revert while a pod has the new token", async () => {
     startPod(afterChange);
     await rejects(check({ tokenGeneration: 1 }), error);
+    await rejects(check({ tokenGeneration: 1 }), /set tokenGeneration to 2,/);
   });
 
   it("rejects the revocation if the pods' token cannot be told", async () => {
