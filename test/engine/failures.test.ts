@@ -1,5 +1,6 @@
-// CI runs a sample. The full run takes each route through every host and way to handle errors, and each other row
-// through the combination that forgives least. FAILURES=all runs every combination of every row.
+// CI takes each route through the combination that forgives least, and the release tier adds each kind of failure. The
+// weekly run injects an error at every site, and takes each route through every host and way to handle errors.
+// FAILURES=all runs every combination of every row.
 import type { UpOptions } from "@pulumi/pulumi/automation";
 import { deepEqual, doesNotMatch, equal, match, notEqual, ok } from "assert/strict";
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "fs";
@@ -13,7 +14,7 @@ import { endings, Failure, failures, loseNamespace } from "../support/engine/fai
 import { requirePulumi } from "../support/engine/project";
 import { drainLog, readRegion, updateRegion } from "../support/engine/region";
 import { useCleanups } from "../support/runner/cleanup";
-import { isFullRun, itInFullRun } from "../support/runner/scope";
+import { isReleaseRun, isWeeklyRun, itBeforeRelease, itWeekly } from "../support/runner/scope";
 import { findToolOrSkip } from "../support/runner/tools";
 import { Kube, startControlPlane } from "../support/system/kube";
 
@@ -34,14 +35,22 @@ const combinations = hosts.flatMap((host) =>
   Object.keys(optionSets).map((options) => ({ host, options }) as Combination),
 );
 
-function isSelected({ isRoute = false }: Failure, { host, options }: Combination): boolean {
+/** Rows with a `hook`, `preflight` or `runAfter` fault differ only in where a route gets the same injected error. */
+function repeatsRoute({ fault }: Failure): boolean {
+  return (fault?.hook ?? fault?.preflight ?? fault?.runAfter) !== undefined;
+}
+
+function isSelected(failure: Failure, { host, options }: Combination): boolean {
   if (process.env.FAILURES === "all") return true;
 
+  const { isRoute = false } = failure;
   const isInline = host === "inline";
-  if (isInline && options === "--continue-on-error") return isRoute || isFullRun;
+  if (isInline && options === "--continue-on-error") {
+    return isRoute || (repeatsRoute(failure) ? isWeeklyRun : isReleaseRun);
+  }
 
   const isAboutErrors = options === "no options" || options === "--continue-on-error";
-  return isFullRun && isRoute && (isAboutErrors || isInline);
+  return isWeeklyRun && isRoute && (isAboutErrors || isInline);
 }
 
 describe("a failed update", function () {
@@ -117,7 +126,7 @@ describe("a failed update", function () {
 
   for (const [name, failure] of Object.entries(failures).filter(([, { isRoute }]) => isRoute)) {
     for (const combination of [inline, { ...inline, host: "cli" } as const]) {
-      const define = combination === inline && failure.behavior === "reads a missing output" ? it : itInFullRun;
+      const define = combination === inline && failure.behavior === "reads a missing output" ? it : itWeekly;
 
       define(`reports ${name} although the SDK's messages are held up: ${combination.host}`, () =>
         assertDeletesNothing(failure, combination, { blocksMessages: true }),
@@ -126,7 +135,7 @@ describe("a failed update", function () {
   }
 
   for (const [name, ending] of Object.entries(endings)) {
-    const define = ending.isRoute ? it : itInFullRun;
+    const define = ending.isRoute ? it : itBeforeRelease;
 
     define(`frees the lock for an immediate retry after ${name}`, async () => {
       const retry = { isFirst: true, retryArgs: instances.getArgs({ raftMultiplier: 3 }) };
@@ -137,7 +146,9 @@ describe("a failed update", function () {
     });
 
     if (ending.fault) continue;
-    itInFullRun(`frees the lock after ${name}: cli`, async () => {
+    const defineForCli = ending.isRoute ? itBeforeRelease : itWeekly;
+
+    defineForCli(`frees the lock after ${name}: cli`, async () => {
       await assertDeletesNothing(ending, { ...inline, host: "cli" });
 
       ok(readLock().writes > 0);
@@ -172,16 +183,19 @@ describe("a failed update", function () {
     };
 
     for (const hasNoProc of [false, true]) {
-      itInFullRun(`keeps what depends on a protected resource, ${hasNoProc ? "without" : "with"} /proc`, async () => {
-        const empty = join(instances.project.workDir, "empty");
-        mkdirSync(empty, { recursive: true });
+      itBeforeRelease(
+        `keeps what depends on a protected resource, ${hasNoProc ? "without" : "with"} /proc`,
+        async () => {
+          const empty = join(instances.project.workDir, "empty");
+          mkdirSync(empty, { recursive: true });
 
-        const text = await assertDeletesNothing(removal, inline, {
-          fault: { hasNoProc },
-          hostBackend: `file://${empty}`,
-        });
-        equal(text.includes("only if `pulumi stack export` works"), hasNoProc);
-      });
+          const text = await assertDeletesNothing(removal, inline, {
+            fault: { hasNoProc },
+            hostBackend: `file://${empty}`,
+          });
+          equal(text.includes("only if `pulumi stack export` works"), hasNoProc);
+        },
+      );
     }
   });
 
@@ -222,7 +236,7 @@ describe("a failed update", function () {
     });
   });
 
-  itInFullRun("can be followed by one that succeeds and deletes, in the same process", async () => {
+  itBeforeRelease("can be followed by one that succeeds and deletes, in the same process", async () => {
     instances.reset();
     const args = instances.getArgs({ datacenter: "other" });
     const scenario = {
@@ -237,7 +251,7 @@ describe("a failed update", function () {
     ok(!instances.listResources().some((resource) => resource.includes("::obsolete ")));
   });
 
-  itInFullRun("does not result from a missing output that the program recovers from", async () => {
+  itBeforeRelease("does not result from a missing output that the program recovers from", async () => {
     instances.reset();
     const scenario = { host: "inline", args: instances.getArgs(), behavior: "recovers" } as const;
     const { status, text } = await instances.update(scenario);
@@ -245,7 +259,7 @@ describe("a failed update", function () {
     equal(status, 0, text);
   });
 
-  itInFullRun("does not result from protecting every resource", async () => {
+  itBeforeRelease("does not result from protecting every resource", async () => {
     for (const deployment of [instances, await getPods()]) {
       deployment.reset();
       await deployment.project.expectSuccess("pulumi state protect --all --yes");
@@ -264,7 +278,7 @@ describe("a failed update", function () {
       await assertDeletesNothing(failure, combination, { cli: "pulumi --message 'scale down staging'" });
     });
 
-    itInFullRun("is rejected if the program finds another CLI than its own", async () => {
+    itBeforeRelease("is rejected if the program finds another CLI than its own", async () => {
       const { workDir } = (await getPods()).project;
       symlinkSync(findOnPath("pulumi") ?? "", join(workDir, "renamed"));
       symlinkSync("/bin/sh", join(workDir, "pulumi-wrapper"));
