@@ -13,7 +13,7 @@ import { elementAt } from "../support/harness/health";
 import { copyStackFiles } from "../support/project/project-files";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
 import { buildZonalVolumes, monitoringCrds } from "../support/system/kube-objects";
-import { itInFullRun } from "../support/runner/scope";
+import { isWeeklyRun } from "../support/runner/scope";
 import { findToolOrSkip } from "../support/runner/tools";
 import { readStoredOutput } from "../support/engine/credentials";
 
@@ -296,7 +296,7 @@ describe("the dev stack on Kubernetes", function () {
 
   testRefreshAndChange(["server", "agent"]);
 
-  itInFullRun("rolls back after a partly failed `up` without leaving duplicate objects", async () => {
+  it("rolls back after a partly failed `up` without leaving duplicate objects", async () => {
     await project.expectSuccess("pulumi config set -s dev consul:telemetryRetention 600s");
     await withUpdatesDenied("daemonsets", async () => {
       const { status, text } = await project.run(project.up);
@@ -316,11 +316,11 @@ describe("the dev stack on Kubernetes", function () {
     }
   });
 
-  itInFullRun("recovers by following the error hints, whenever the first `up` is killed", async function () {
+  it("recovers by following the error hints, whenever the first `up` is killed", async function () {
     // The older provider overwrites an orphaned object, so there is no error to follow.
     await findToolOrSkip(this, "pulumi-resource-kubernetes");
 
-    const kills = 8;
+    const kills = isWeeklyRun ? 8 : 1;
     const deletions: string[] = [];
     for (let i = 1; i <= kills; i++) {
       await project.expectSuccess(project.destroy);

@@ -11,6 +11,7 @@ import { Project, requirePulumi } from "../support/engine/project";
 import { formatStackInit } from "../support/engine/vault";
 import { previewOperations } from "../support/engine/steps";
 import { Kube, startControlPlane } from "../support/system/kube";
+import { describeWeekly } from "../support/runner/scope";
 import { findToolOrSkip } from "../support/runner/tools";
 
 describe("Pulumi's Kubernetes provider, on a real API server", function () {
@@ -60,7 +61,8 @@ describe("Pulumi's Kubernetes provider, on a real API server", function () {
     equal((await run("get daemonsets -n consul -o name")).includes("consul-agent"), exist);
   }
 
-  describe("changing how a stack reaches its cluster", () => {
+  // cluster-changes.test.ts runs the same tests with the fake provider, which the last test compares with this one.
+  describeWeekly("changing how a stack reaches its cluster", () => {
     testClusterChanges(() => ({
       realPlugins: { kubernetes: realProvider },
       endpoints,
