@@ -31,7 +31,9 @@ describe("alerts on real servers and the real clock", function () {
   this.timeout("20m");
   const directory = useTempDir();
 
-  async function play(name: keyof typeof scenarios): Promise<RealHistory> {
+  const runs = new Map<string, Promise<{ stdout: string; stderr: string }>>();
+
+  function play(name: string): Promise<{ stdout: string; stderr: string }> {
     const script = join(__dirname, "../support/alert-model/real-cluster.ts");
     const command = [
       process.execPath,
@@ -41,10 +43,13 @@ describe("alerts on real servers and the real clock", function () {
       name,
       mkdtempSync(join(directory, "run-")),
     ];
-    const { stdout, stderr } = await promisify(execFile)("unshare", [...unshareArgs, ...command], {
-      cwd: programDir,
-      maxBuffer: Infinity,
-    });
+    return promisify(execFile)("unshare", [...unshareArgs, ...command], { cwd: programDir, maxBuffer: Infinity });
+  }
+
+  async function checkMessages(name: keyof typeof scenarios): Promise<RealHistory> {
+    const run = runs.get(name);
+    ok(run);
+    const { stdout, stderr } = await run;
 
     const history = JSON.parse(stdout) as RealHistory;
     const { timeline, expected, mayBeLate }: Scenario = scenarios[name];
@@ -65,10 +70,14 @@ describe("alerts on real servers and the real clock", function () {
 
     const missing = (await installMissingTools({ nft: "nftables", ip: "iproute2" })) ?? (await installPromtool());
     if (missing !== undefined) skipFor(this, missing);
+
+    // The timelines mostly wait, and each has its own network.
+    for (const name of Object.keys(scenarios)) runs.set(name, play(name));
+    await Promise.allSettled(runs.values());
   });
 
   it("reports a dead server while a second one keeps crashing", async () => {
-    const history = await play("a dead server and a second one that keeps crashing");
+    const history = await checkMessages("a dead server and a second one that keeps crashing");
 
     deepEqual(await listFiringRules(history, directory), [
       "ConsulNoLeader",
@@ -78,7 +87,7 @@ describe("alerts on real servers and the real clock", function () {
   });
 
   it("names a leader that accepts no connections, as `status` and Prometheus do", async () => {
-    const history = await play("a leader that accepts no connections");
+    const history = await checkMessages("a leader that accepts no connections");
     const { messages, problems, names, heartbeats } = history;
 
     match(messages[0]?.summary ?? "", new RegExp(`the leader, ${names[0]},`));
@@ -88,12 +97,12 @@ describe("alerts on real servers and the real clock", function () {
   });
 
   it("reports one incident for a server that is cut off most of the time", async () => {
-    const history = await play("a server that is cut off most of the time");
+    const history = await checkMessages("a server that is cut off most of the time");
 
     deepEqual(await listFiringRules(history, directory), ["ConsulServerFlapping server-2"]);
   });
 
   it("sends nothing during a rolling update", async () => {
-    deepEqual(await listFiringRules(await play("a rolling update"), directory), []);
+    deepEqual(await listFiringRules(await checkMessages("a rolling update"), directory), []);
   });
 });
