@@ -86,10 +86,15 @@ describe("the documentation site in a real browser", function () {
     return { page, problems };
   }
 
-  it("serves every page with no broken links, console output or external requests", async () => {
+  it("serves every page to fit a phone screen, with no broken links, console output or external requests", async () => {
     const ids = new Map<string, readonly string[]>();
     const links: { from: string; to: string }[] = [];
-    const { page, problems } = await openPage("");
+    let wideTables = 0;
+    const { page, problems } = await openPage("", {
+      viewport: { width: 390, height: 844 },
+      hasTouch: true,
+      isMobile: true,
+    });
 
     // This includes the copies of the English reference.
     const chinesePaths = paths.filter((path) => !path.startsWith("zh/")).map((path) => `zh/${path}`);
@@ -104,8 +109,12 @@ describe("the documentation site in a real browser", function () {
       );
       const found = await page.evaluate<string[]>(`[...document.querySelectorAll("a[href]")].map((link) => link.href)`);
       links.push(...found.map((to) => ({ from: path, to: decodeURIComponent(to) })));
+
+      deepEqual(await page.evaluate(measureOverflow), { widths: [390, 390], clipped: [] }, path);
+      wideTables += await page.evaluate<number>(countWideTables);
     }
 
+    ok(wideTables > 20, "tables that are wider than the page");
     deepEqual(problems, []);
     const dead = links.filter(({ to }) => {
       const [target = "", fragment = ""] = to.split("#");
@@ -210,26 +219,6 @@ describe("the documentation site in a real browser", function () {
     await page.locator("a.result").first().waitFor();
 
     equal(await page.locator('a.result[href*="/contributing/"]').count(), 0);
-    await page.close();
-  });
-
-  it("fits a phone screen, with wide content scrolling in its own container", async () => {
-    const { page, problems } = await openPage("", {
-      viewport: { width: 390, height: 844 },
-      hasTouch: true,
-      isMobile: true,
-    });
-    const wideTableCounts: number[] = [];
-    for (const path of paths) {
-      await page.goto(url + path, { waitUntil: "networkidle" });
-      const { widths, clipped } = await page.evaluate<{ widths: number[]; clipped: string[] }>(measureOverflow);
-      deepEqual(widths, [390, 390], path);
-      deepEqual(clipped, [], path);
-      wideTableCounts.push(await page.evaluate<number>(countWideTables));
-    }
-
-    ok(wideTableCounts.reduce((sum, count) => sum + count) > 20, "tables that are wider than the page");
-    deepEqual(problems, []);
     await page.close();
   });
 
