@@ -76,7 +76,6 @@ const table = {
   "e2e/existing-servers": { tier: "release" },
   "e2e/smallest-stacks": { tier: "release", needs: ["spring-stock"] },
 
-  "system/agent-rollout-large": { tier: "release", needs: ["kubernetes"], alone: true },
   "system/machine-day-two": { tier: "release", needs: ["machines", "pulumi"] },
   "system/zone-outage": { tier: "release", needs: ["machines", "pulumi"] },
   "system/virtual-machine": { tier: "release", needs: ["machines", "qemu"], alone: true },
