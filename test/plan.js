@@ -124,7 +124,7 @@ const table = {
   "system/application-findings": { tier: "release", needs: ["kubernetes", "kubectl"] },
   "system/injection": { tier: "release", needs: ["kubernetes"] },
   "system/site": { tier: "release", needs: ["chromium"] },
-  "system/kube-servers": { tier: "release", needs: ["kubernetes"] },
+  "system/kube-servers": { tier: "release", needs: ["kubernetes", "kubectl"] },
   "system/machine-mirror": { tier: "release", needs: ["machines"] },
   // It needs a newer Consul than the one that can be built from source.
   "system/logins": { tier: "release", optional: true },

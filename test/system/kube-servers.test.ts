@@ -1,12 +1,26 @@
 import * as k8s from "@kubernetes/client-node";
+import * as pulumi from "@pulumi/pulumi";
 import assert from "assert/strict";
+import { dirname } from "path";
+import { checkImagePulls } from "../../cli/commands/doctor/image-pull/check";
+import { listPlannedObjects } from "../../cli/commands/doctor/kubernetes-objects";
+import type { Deployment } from "../../cli/deployment/deployment";
 import { runFixture } from "../../cli/offline/fixtures";
+import type { RegisteredResource } from "../../cli/offline/resource-recorder";
+import { startVolumeReader } from "../../cli/snapshots/volume";
+import type { Workspace } from "../../cli/snapshots/workspace";
 import { connectToApi } from "../../lib/kubernetes/api";
+import { createJobFromCronJob } from "../../lib/kubernetes/kubectl";
+import { snapshotCronJob } from "../../lib/snapshots/snapshots";
 import { readServerPods } from "../../lib/update/server-pods/stateful-set";
+import { loadSettings, PlainSettings } from "../../settings";
+import { routeThroughJob } from "../../stacks/token-servers";
+import { appendToPath } from "../support/engine/pulumi-cli";
 import { useCleanups } from "../support/runner/cleanup";
+import { findToolOrSkip } from "../support/runner/tools";
 import { addRequiredSettings, editConfigBlock } from "../support/program/edit";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
-import { buildZonalVolumes, isKubernetesObject, Manifest } from "../support/system/kube-objects";
+import { buildZonalVolumes, isKubernetesObject, Manifest, realNodes } from "../support/system/kube-objects";
 
 // Applies the server objects of Pulumi.dev.yaml to a real API server with controllers and scheduler.
 
@@ -297,5 +311,103 @@ describe("Consul servers on a real API server", function () {
     });
 
     await kube.remove(withAgents.objects);
+  });
+
+  // The pods of `verify` and of the agents' validation name their node, so the scheduler never sees them.
+  describe("if every node has a taint that each tolerations setting names", () => {
+    const taint = { key: "dedicated", value: "shop", effect: "NoSchedule" };
+    const tolerations = [{ ...taint, operator: "Equal" }];
+    let resources: readonly RegisteredResource[];
+    let settings: PlainSettings;
+
+    const getAccess = () => Promise.resolve({ kubeconfig: kube.kubeconfigFile, namespace });
+
+    /** Waits until each of these components has pods, and every pod of the namespace has a node. */
+    const waitUntilScheduled = (...components: string[]) =>
+      kube.waitFor("every pod is scheduled", async () => {
+        const { items } = await core.listNamespacedPod({ namespace });
+        const pending = items.filter(({ spec }) => spec?.nodeName === undefined).map(({ metadata }) => metadata?.name);
+        const found = items.map(({ metadata }) => metadata?.labels?.["app.kubernetes.io/component"]);
+        const missing = components.filter((component) => !found.includes(component));
+        assert.deepEqual({ pending, missing }, { pending: [], missing: [] });
+      });
+
+    before(async function () {
+      appendToPath(dirname(await findToolOrSkip(this, "kubectl")));
+      for (const { metadata } of realNodes) {
+        await core.patchNode({ name: metadata.name, body: [{ op: "add", path: "/spec/taints", value: [taint] }] });
+      }
+
+      ({ resources } = await runFixture("dev", (config) => {
+        config["consul:apps"] = JSON.stringify([{ name: "orders", namespace: "default", services: ["orders"] }]);
+        editConfigBlock(config, "servers", (servers) => (servers.tolerations = tolerations));
+        editConfigBlock(config, "agents", (agents) => {
+          Object.assign(agents, { tolerations, cache: { enabled: true }, controller: { enabled: true, tolerations } });
+        });
+        addRequiredSettings(config);
+      }));
+      settings = loadSettings();
+
+      const objects = resources.filter(isKubernetesObject).map(({ inputs }) => inputs as unknown as Manifest);
+      await kube.apply(buildZonalVolumes("tainted", "20Gi", 2));
+      await kube.apply(JSON.parse(JSON.stringify(objects).replaceAll(storageClass, "tainted")) as Manifest[]);
+    });
+
+    it("schedules no pod without the toleration", async () => {
+      const metadata = { namespace: "default", name: "intolerant" };
+      const spec = { containers: [{ name: "app", image: "example:1" }] };
+      await kube.apply([{ apiVersion: "v1", kind: "Pod", metadata, spec }]);
+
+      await kube.waitFor("the scheduler rejects the pod", async () => {
+        const { status } = await core.readNamespacedPod(metadata);
+        assert.match(status?.conditions?.[0]?.message ?? "", /^0\/13 nodes are available: .*untolerated taint/);
+      });
+    });
+
+    it("schedules the servers, the agents and their add-ons", () =>
+      waitUntilScheduled("server", "agent", "cache", "controller"));
+
+    it("schedules the Job that applies tokens", async () => {
+      const outputs = {
+        serverUrls: pulumi.output([]),
+        caCertificate: pulumi.output(""),
+        managementToken: pulumi.output(""),
+      };
+      const account = { metadata: pulumi.output({ name: "default", uid: "1" }) };
+      const args = [{ settings }, { getKubectlOptions: getAccess }, outputs, account];
+      const route = await routeThroughJob(...(args as unknown as Parameters<typeof routeThroughJob>)).openRoute();
+      assert.ok(route);
+
+      // The first attempt creates the Job, and fails unless its pod happens to run already.
+      await route.connect(0).catch(() => undefined);
+
+      await waitUntilScheduled("access-tokens");
+    });
+
+    it("schedules a snapshot, and the pod that reads its volume", async () => {
+      await createJobFromCronJob(await getAccess(), "first-snapshot", snapshotCronJob.name);
+      await kube.waitFor("the snapshot Job completes", async () => {
+        const batch = kube.kubeconfig.makeApiClient(k8s.BatchV1Api);
+        const { status } = await batch.readNamespacedJob({ namespace, name: "first-snapshot" });
+        assert.equal(status?.succeeded, 1);
+      });
+
+      const deployment = { settings, kubernetes: getAccess } as Deployment;
+      const reader = await startVolumeReader(deployment, { onClose: () => undefined } as unknown as Workspace);
+
+      assert.equal(reader?.status, "Running");
+    });
+
+    it("schedules the pods of `doctor --pull-images`", async () => {
+      const { cluster } = settings;
+      assert.ok(cluster);
+      const api = await connectToApi(await getAccess());
+
+      const findings = await checkImagePulls({ api, settings, cluster, objects: listPlannedObjects(resources) }, {});
+
+      // A simulated kubelet pulls nothing, but each finding names the node of its pod.
+      assert.equal(findings.length, 3);
+      for (const { message } of findings) assert.match(message, /^cn-hangzhou\.[\d.]+ /);
+    });
   });
 });
