@@ -4,7 +4,7 @@ import { deepEqual } from "assert/strict";
 import { createFixtureProviders, environments } from "../../cli/offline/fixtures";
 import { MockProviders, ProgramRun, runProgram } from "../../cli/offline/run-program";
 import { stackConfig } from "../../cli/project/stack-file";
-import { isFullRun } from "../support/runner/scope";
+import { isWeeklyRun } from "../support/runner/scope";
 
 /** @param isPending whether the engine returns nothing for a resource, because it has not created it */
 function createProviders(isPending: (type: string) => boolean): MockProviders {
@@ -26,7 +26,7 @@ function listDependencies({ resources }: ProgramRun) {
 }
 
 /** The staging stacks resemble the prod ones. */
-const stacks = environments.filter((name) => name !== "local" && (isFullRun || !name.startsWith("staging")));
+const stacks = environments.filter((name) => name !== "local" && (isWeeklyRun || !name.startsWith("staging")));
 
 const pendingResources: Readonly<Record<string, (type: string) => boolean>> = {
   none: () => false,

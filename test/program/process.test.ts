@@ -7,7 +7,7 @@ import { unwrapSecrets } from "../../cli/offline/secret-values";
 import { stackConfig } from "../../cli/project/stack-file";
 import { createBaselineProgram } from "../../hack/bench/program";
 import { runProcess } from "../../hack/bench/program-process";
-import { itInFullRun } from "../support/runner/scope";
+import { itWeekly } from "../support/runner/scope";
 
 describe("the program in its own process, as the Pulumi CLI starts it", function () {
   this.timeout(300_000);
@@ -27,7 +27,7 @@ describe("the program in its own process, as the Pulumi CLI starts it", function
     );
   });
 
-  itInFullRun("registers the same resources with Pulumi's default loader, the benchmark's baseline", async () => {
+  itWeekly("registers the same resources with Pulumi's default loader, the benchmark's baseline", async () => {
     const directory = createBaselineProgram();
     try {
       const baseline = await runProcess("dev", new FixtureProviders(prodOutputs), {
@@ -73,15 +73,7 @@ describe("the program in its own process, as the Pulumi CLI starts it", function
   });
 
   // With Pulumi's source maps and without the repair of stack traces, this hangs on Node 20.
-  itInFullRun("reports a failure of the final health check and exits", async () => {
-    const options = { main: "test/support/program/failing-update.ts", update: true };
-    const run = await runProcess("prod-servers", new FixtureProviders(prodOutputs), options);
-
-    ok(run.exitCode !== 0);
-    match(run.log, /simulated permission error/);
-  });
-
-  it("reports that failure with many contents folders too", async () => {
+  it("reports a failure of the final health check and exits, even with many contents folders", async () => {
     mkdirSync(".local", { recursive: true });
     const contents = mkdtempSync(".local/contents-");
     const apps = Array.from({ length: 8 }, (_, i) => ({ name: `app-${i}`, namespace: "shop", contents }));

@@ -6,7 +6,7 @@ import { scriptFile } from "../../lib/consul/config/instance-layout";
 import { decompressUserData, userDataLimit } from "../../lib/instance/boothook";
 import { findReferencedPrograms } from "../../lib/instance/programs";
 import { editConfigBlock } from "../support/program/edit";
-import { itInFullRun } from "../support/runner/scope";
+import { itBeforeRelease } from "../support/runner/scope";
 import { createMockProviders, renderProd } from "../support/system/prod-servers";
 
 type Config = Record<string, string>;
@@ -90,7 +90,7 @@ describe("the size of the servers' user data", () => {
     equal(resources.filter(({ type }) => type.endsWith(":Instance")).length, 3);
   });
 
-  itInFullRun("is close to the limit, and within it, when the largest accepted settings rotate", async () => {
+  itBeforeRelease("is close to the limit, and within it, when the largest accepted settings rotate", async () => {
     const tooLong = 18_000;
     const excess = (await readRejectedSize(createConfig(tooLong))) - userDataLimit;
 

@@ -7,7 +7,7 @@ import { buildControllerFields, buildFieldRefEnvVar } from "../../components/kub
 import { findInjectionApiProblem, getPolicyName } from "../../lib/apps/injection";
 import { connectToApi, KubernetesApi } from "../../lib/kubernetes/api";
 import { useCleanups } from "../support/runner/cleanup";
-import { isFullRun } from "../support/runner/scope";
+import { isWeeklyRun } from "../support/runner/scope";
 import { findToolOrSkip } from "../support/runner/tools";
 import { applyInjection, buildInjectionObjects } from "../support/system/injection";
 import { Kube, startControlPlane } from "../support/system/kube";
@@ -117,7 +117,7 @@ describe("the label consul-alicloud/app", function () {
 
       deepEqual(await admit(once), once);
     });
-    await fc.assert(property, { seed: 1, numRuns: isFullRun ? 1000 : 100 });
+    await fc.assert(property, { seed: 1, numRuns: isWeeklyRun ? 1000 : 100 });
   });
 
   it("evaluates nothing for a pod without the label, or in another namespace", async () => {

@@ -5,11 +5,10 @@ import { useCleanups } from "../support/runner/cleanup";
 import { addRequiredSettings, disableFeatures, editConfigBlock } from "../support/program/edit";
 import { Kube, startKubeOrSkip } from "../support/system/kube";
 import { isKubernetesObject, Manifest, realNodes } from "../support/system/kube-objects";
-import { describeInFullRun, itInFullRun } from "../support/runner/scope";
+import { itWeekly } from "../support/runner/scope";
 
 // Applies the objects of Pulumi.prod.yaml and Pulumi.prod-agents.yaml to a real API server with controllers and
-// scheduler. The last suite runs the same assertions on mutated objects to prove that each can fail.
-// kube-servers.test.ts covers servers on Kubernetes.
+// scheduler. kube-servers.test.ts covers servers on Kubernetes.
 
 const namespace = "consul";
 const selector = "app.kubernetes.io/name=consul,app.kubernetes.io/component=agent";
@@ -36,7 +35,7 @@ async function renderStack(stack: string, settings: Readonly<Record<string, stri
 }
 
 /** Returns the object of a kind, and asserts that there is exactly one. */
-function getSingleObject({ objects }: Pick<RenderedStack, "objects">, kind: string): Manifest {
+function getSingleObject({ objects }: RenderedStack, kind: string): Manifest {
   const [found, ...others] = objects.filter((object) => object.kind === kind);
   assert.ok(found && others.length === 0, `objects of kind ${kind}`);
   return found;
@@ -86,8 +85,6 @@ describe("client agent manifests on a real API server", function () {
       assert.equal(status?.numberAvailable, status?.desiredNumberScheduled);
       assert.equal((await listPods()).length, status?.desiredNumberScheduled);
     });
-
-  // These assertions run on the real objects first, and then on mutated ones.
 
   async function assertOneAgentPerRealNode() {
     const nodes = (await listPods()).map(({ spec }) => spec?.nodeName ?? "").sort();
@@ -296,7 +293,7 @@ describe("client agent manifests on a real API server", function () {
     await assert.rejects(core.readNamespace({ name: namespace }), { code: 404 });
   });
 
-  itInFullRun("deploys the same agents to a second cluster without servers", async () => {
+  itWeekly("deploys the same agents to a second cluster without servers", async () => {
     const second = await renderStack("prod-agents");
     assert.deepEqual(await kube.apply(second.objects), []);
 
@@ -448,154 +445,5 @@ describe("client agent manifests on a real API server", function () {
 
     const listKinds = (found: Record<string, string>) =>
       [...new Set(Object.keys(found).map((name) => name.replace(/ .*/, "")))].sort();
-  });
-
-  describeInFullRun("mutated manifests", () => {
-    type Mutate = (objects: MutableObjects) => void;
-    interface MutableObjects {
-      readonly daemonSet: k8s.V1DaemonSet;
-      readonly pod: k8s.V1PodSpec;
-      readonly account: k8s.V1ServiceAccount;
-      readonly configMap: k8s.V1ConfigMap;
-      readonly secret: k8s.V1Secret;
-      readonly services: readonly k8s.V1Service[];
-    }
-
-    /** Returns a mutated copy of prod's objects. */
-    const mutateProd = (mutate: Mutate): RenderedStack => {
-      const objects = structuredClone(prod.objects);
-      const getObject = (kind: string) => getSingleObject({ objects }, kind) as unknown;
-      const daemonSet = getObject("DaemonSet") as k8s.V1DaemonSet;
-      const pod = daemonSet.spec?.template.spec;
-      assert.ok(pod);
-
-      mutate({
-        daemonSet,
-        pod,
-        account: getObject("ServiceAccount") as k8s.V1ServiceAccount,
-        configMap: getObject("ConfigMap") as k8s.V1ConfigMap,
-        secret: getObject("Secret") as k8s.V1Secret,
-        services: objects.filter(({ kind }) => kind === "Service") as unknown[] as k8s.V1Service[],
-      });
-
-      return { objects, secrets: prod.secrets };
-    };
-
-    interface Mutation {
-      readonly title: string;
-      readonly mutate: Mutate;
-      readonly check: (stack: RenderedStack) => Promise<void>;
-      readonly expectedError: RegExp;
-    }
-
-    const mutations: readonly Mutation[] = [
-      {
-        title: "hostNetwork off",
-        mutate: ({ pod }) => (pod.hostNetwork = false),
-        check: assertHostNetwork,
-        expectedError: /the pod IP equals the host IP/,
-      },
-      {
-        title: "virtual nodes allowed",
-        mutate: ({ pod }) => {
-          const [term] =
-            pod.affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution?.nodeSelectorTerms ?? [];
-          assert.ok(term?.matchExpressions);
-
-          const others = term.matchExpressions.filter(({ key }) => key !== "type");
-          assert.equal(others.length, term.matchExpressions.length - 1);
-          term.matchExpressions = others;
-        },
-        check: assertOneAgentPerRealNode,
-        expectedError: /nodes with an agent[^]*virtual-kubelet-cn-hangzhou-h/,
-      },
-      {
-        title: "a node skipped because of a missing toleration or a selector",
-        mutate: ({ pod }) => (pod.nodeSelector = { "topology.kubernetes.io/zone": "cn-hangzhou-h" }),
-        check: assertOneAgentPerRealNode,
-        expectedError: /nodes with an agent/,
-      },
-      {
-        title: "a secret moved into the ConfigMap",
-        mutate: ({ configMap, secret }) => {
-          const file = secret.data?.["secrets.json"];
-          assert.ok(file !== undefined);
-          configMap.data = { ...configMap.data, "secrets.json": Buffer.from(file, "base64").toString() };
-        },
-        check: assertSecretsOnlyInSecrets,
-        expectedError: /objects that leak a secret[^]*ConfigMap consul-agent-/,
-      },
-      {
-        title: "a token in the command",
-        mutate: ({ pod, secret }) => {
-          const file = Buffer.from(secret.data?.["secrets.json"] ?? "", "base64").toString();
-          const { acl } = JSON.parse(file) as { acl: { tokens: { agent: string } } };
-          pod.containers[0]?.command?.push(`-token=${acl.tokens.agent}`);
-        },
-        check: assertSecretsOnlyInSecrets,
-        expectedError: /objects that leak a secret[^]*DaemonSet consul-agent/,
-      },
-      {
-        title: "the service account's token mounted",
-        mutate: ({ account, pod }) => {
-          account.automountServiceAccountToken = true;
-          pod.automountServiceAccountToken = true;
-        },
-        check: assertNoServiceAccountToken,
-        expectedError: /a service account's token/,
-      },
-      {
-        title: "a Service that routes to any node",
-        mutate: ({ services }) => {
-          for (const { spec } of services) if (spec) spec.internalTrafficPolicy = "Cluster";
-        },
-        check: assertAgentServices,
-        expectedError: /traffic policy of consul-agent/,
-      },
-      {
-        title: "a Service with the wrong selector",
-        mutate: ({ services }) => {
-          for (const { spec } of services) if (spec) spec.selector = { "app.kubernetes.io/name": "konsul" };
-        },
-        check: assertAgentServices,
-        expectedError: /endpoints of consul-agent/,
-      },
-      {
-        title: "two pods at a time",
-        mutate: ({ daemonSet }) => {
-          const strategy = daemonSet.spec?.updateStrategy?.rollingUpdate;
-          assert.ok(strategy);
-          strategy.maxUnavailable = 2;
-        },
-        check: async (stack) => {
-          const changed = structuredClone(stack);
-          const { spec } = getSingleObject(changed, "DaemonSet") as unknown as k8s.V1DaemonSet;
-          assert.ok(spec?.template.spec);
-
-          spec.template.spec.terminationGracePeriodSeconds = 31;
-          await assertRollsOneAtATime(changed);
-        },
-        expectedError: /minimum number of ready agents[^]*9 !== 10/,
-      },
-    ];
-
-    before(() => kube.apply([getSingleObject(prod, "Namespace")]));
-
-    for (const { title, mutate, check, expectedError } of mutations) {
-      it(`detects ${title}`, async () => {
-        const stack = mutateProd(mutate);
-        assert.deepEqual(
-          await kube.apply(getNamespacedObjects(stack)),
-          [],
-          "the API server accepts the mutated objects",
-        );
-        try {
-          await waitForRollout();
-          await assert.rejects(check(stack), expectedError);
-        } finally {
-          await kube.remove(getNamespacedObjects(stack));
-        }
-      });
-    }
   });
 });

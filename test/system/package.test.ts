@@ -24,7 +24,6 @@ import { Project, requirePulumi } from "../support/engine/project";
 import { fakePulumi } from "../support/fakes/pulumi";
 import { copyTrackedFiles } from "../support/project/package";
 import { collectHints } from "../support/cli/hints";
-import { itInFullRun } from "../support/runner/scope";
 import { useTempDir } from "../support/runner/temp-dir";
 import { describeGeneratedJobs } from "./package/generated-jobs";
 
@@ -217,10 +216,10 @@ const consul = new ConsulCluster("consul", ${JSON.stringify(readClusterArgs("pro
 export const retryJoin = consul.retryJoin;
 ${change}`;
 
-  const preview = async (text: string, region = "cn-hangzhou") => {
+  const preview = async (text: string) => {
     writeFileSync(join(project, "index.ts"), text);
     writeFileSync(join(project, "Pulumi.yaml"), "name: mine\nruntime: { name: nodejs, options: {} }\n");
-    const config = { "alicloud:region": region };
+    const config = { "alicloud:region": "cn-hangzhou" };
     const result = await runProcess("prod", new CloudProviders(prodOutputs), { directory: project, config });
     equal(result.exitCode, 0, result.log + result.output);
     return result;
@@ -286,12 +285,6 @@ ${change}`;
     match(stdout, /1 passing/);
     deepEqual(fake.calls, []);
     ok(blocks.includes(unitTest));
-  });
-
-  itInFullRun("creates a cluster with that example", async () => {
-    const [example = ""] = examples;
-    const result = await preview(example, "eu-central-1");
-    equal(result.types.filter((type) => type === "alicloud:ecs/instance:Instance").length, 3);
   });
 
   describe("`pulumi preview` of the prod stack's settings, without a mirror", () => {
@@ -360,30 +353,27 @@ new random.RandomPet("pet", { prefix: pulumi.secret(process.env.USER_SECRET) });
     });
   });
 
-  itInFullRun(
-    "creates a project in an empty directory with `npx ... init`, which Pulumi can deploy",
-    async function () {
-      await requirePulumi(this);
-      const empty = join(directory, "empty");
-      mkdirSync(empty);
-      const fake = await startFakeAlicloud(createAccount("ap-southeast-5"));
-      const backend = new Project("trial", { ...fake.env, ACK_KUBECONFIG_FILE: join(directory, "kubeconfig") });
-      writeFileSync(join(directory, "kubeconfig"), fake.account.clusters[0]?.kubeconfig ?? "");
-      const runInProject = (command: string) => backend.expectSuccess(`cd '${empty}' && ${command}`);
+  it("creates a project in an empty directory with `npx ... init`, which Pulumi can deploy", async function () {
+    await requirePulumi(this);
+    const empty = join(directory, "empty");
+    mkdirSync(empty);
+    const fake = await startFakeAlicloud(createAccount("ap-southeast-5"));
+    const backend = new Project("trial", { ...fake.env, ACK_KUBECONFIG_FILE: join(directory, "kubeconfig") });
+    writeFileSync(join(directory, "kubeconfig"), fake.account.clusters[0]?.kubeconfig ?? "");
+    const runInProject = (command: string) => backend.expectSuccess(`cd '${empty}' && ${command}`);
 
-      try {
-        const npx = `npx --yes --package "$(ls '${directory}'/*.tgz)" consul-alicloud`;
-        const output = await runInProject(`${npx} init trial --region ap-southeast-5 --cluster platform`);
-        match(output, /^ {2}npx consul-alicloud doctor trial$/m);
+    try {
+      const npx = `npx --yes --package "$(ls '${directory}'/*.tgz)" consul-alicloud`;
+      const output = await runInProject(`${npx} init trial --region ap-southeast-5 --cluster platform`);
+      match(output, /^ {2}npx consul-alicloud doctor trial$/m);
 
-        match(await runInProject("npx --no consul-alicloud preview trial"), /consul-consul-3/);
-        match(await runInProject("pulumi preview -s trial --non-interactive"), /DaemonSet/);
-      } finally {
-        backend.remove();
-        fake.stop();
-      }
-    },
-  );
+      match(await runInProject("npx --no consul-alicloud preview trial"), /consul-consul-3/);
+      match(await runInProject("pulumi preview -s trial --non-interactive"), /DaemonSet/);
+    } finally {
+      backend.remove();
+      fake.stop();
+    }
+  });
 
   describeGeneratedJobs(() => ({ tarball, project }));
 

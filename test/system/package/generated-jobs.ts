@@ -6,7 +6,7 @@ import { Project, requirePulumi } from "../../support/engine/project";
 import { FakeForge, startFakeForge } from "../../support/fakes/forge";
 import { Files, writeFiles } from "../../support/project/files";
 import { toGithubScript, toGitlabScript } from "../../support/cli/pipelines";
-import { isFullRun, itInFullRun } from "../../support/runner/scope";
+import { isWeeklyRun, itWeekly } from "../../support/runner/scope";
 
 // A part of package.test.ts. Runs the jobs that `init --pipelines` writes, with the real package managers and Pulumi CLI.
 
@@ -166,14 +166,14 @@ export function describeGeneratedJobs(getPackage: () => InstalledPackage): void 
       await workspace.run("npx --no consul-alicloud init --pipelines github");
       await workspace.commit();
 
-      if (isFullRun) return assertJobsRun(workspace, "github");
+      if (isWeeklyRun) return assertJobsRun(workspace, "github");
 
       // The deploy job runs in the repository, which already has its packages.
       const script = workspace.readJob("github", "deploy").replace(/^npm ci$/m, "");
       assertDeployed(await workspace.runJob("github", "deploy", workspace.root, script));
     });
 
-    itInFullRun("run in a plain project, on GitLab", async () => {
+    itWeekly("run in a plain project, on GitLab", async () => {
       const plain = await createRepository(".");
       await plain.installWithNpm(getPackage());
       await plain.run("npx --no consul-alicloud init --pipelines gitlab");
@@ -182,7 +182,7 @@ export function describeGeneratedJobs(getPackage: () => InstalledPackage): void 
       await assertJobsRun(plain, "gitlab");
     });
 
-    itInFullRun("run in a pnpm project, once it has the SDK that init names", async () => {
+    it("run in a pnpm project, once it has the SDK that init names", async () => {
       const { tarball } = getPackage();
       const project = await createRepository(".", { "pnpm-workspace.yaml": "strictDepBuilds: false\n" });
       await project.run(`npm install --global pnpm@${pnpmVersion}`);
@@ -194,7 +194,9 @@ export function describeGeneratedJobs(getPackage: () => InstalledPackage): void 
       await project.commit();
 
       match(project.readJob("github", "deploy"), new RegExp(`--global pnpm@${pnpmVersion}\n`));
-      await assertJobsRun(project, "github");
+      if (isWeeklyRun) return assertJobsRun(project, "github");
+
+      assertDeployed(await project.runJob("github", "deploy", project.root));
     });
   });
 }

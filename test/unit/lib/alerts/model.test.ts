@@ -8,7 +8,7 @@ import { listMessages, scenarios } from "../../../support/alert-model/scenarios"
 import { Deployments, python, simulate, SimulatedHistory } from "../../../support/alert-model/simulate";
 import { Fault, forever, generateTimelines, Timeline } from "../../../support/alert-model/timeline";
 import { checkOutOrSkip } from "../../../support/engine/project";
-import { isFullRun } from "../../../support/runner/scope";
+import { isWeeklyRun } from "../../../support/runner/scope";
 import { skipFor } from "../../../support/runner/tools";
 import { useTempDir } from "../../../support/runner/temp-dir";
 
@@ -35,7 +35,7 @@ describe("alerts on a simulated cluster", function () {
     if (python === "") skipFor(this, "python3 is not on PATH");
   });
 
-  const count = isFullRun ? 200 : 6;
+  const count = isWeeklyRun ? 200 : 6;
   it(`are neither silent nor a flood in ${count} random timelines of seed ${seed}`, async () => {
     const timelines = await generateTimelines(seed, count);
     const failures = simulate(timelines).flatMap((history, i) => {

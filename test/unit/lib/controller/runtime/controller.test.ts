@@ -11,11 +11,11 @@ import { runTimeline, TimelineResult } from "../../../../support/controller/mode
 import { checkOutOrSkip } from "../../../../support/engine/project";
 import { quantile } from "../../../../support/harness/load";
 import { readProjectFile } from "../../../../support/project/project-files";
-import { isFullRun } from "../../../../support/runner/scope";
+import { isWeeklyRun } from "../../../../support/runner/scope";
 import { createTempDir } from "../../../../support/runner/temp-dir";
 
 const { CONTROLLER_SEEDS, CONTROLLER_CHECKOUT } = process.env;
-const [first = 1, last = first] = CONTROLLER_SEEDS?.split("-").map(Number) ?? [1, isFullRun ? 500 : 20];
+const [first = 1, last = first] = CONTROLLER_SEEDS?.split("-").map(Number) ?? [1, isWeeklyRun ? 500 : 20];
 
 /** A controller that sends one request for each instance of the first node, every 10 s. */
 function buildRogue({ files }: Program, request: string): Program {
@@ -64,7 +64,9 @@ describe("the controller, against a twin without it", function () {
     for (const { name } of [...applicationEvents, ...platformEvents]) assert.ok(occurred.has(name), `never: ${name}`);
 
     const needed = groupSeeds(results, "exemptions").map(([name]) => name);
-    for (const { name } of isFullRun ? limits : []) assert.ok(needed.includes(name), `remove the unused limit ${name}`);
+    for (const { name } of isWeeklyRun ? limits : []) {
+      assert.ok(needed.includes(name), `remove the unused limit ${name}`);
+    }
   });
 
   it("is excused only by documented limits", () => {
@@ -168,14 +170,14 @@ describe("the controller, while the API server is down", () => {
 });
 
 describe("the controller, in a simulated rollout", () => {
-  const podsPerNode = isFullRun ? 67 : 32;
+  const podsPerNode = isWeeklyRun ? 67 : 32;
 
   async function measure(checkout: string | undefined, pauseMs: number) {
     const { drainMs, ...counts } = await runRollout(buildProgram(checkout), podsPerNode, pauseMs);
     return { pods: drainMs.length, medianMs: quantile(drainMs), worstMs: quantile(drainMs, 1), ...counts };
   }
 
-  for (const pauseMs of isFullRun ? [0, 10, 50] : [10]) {
+  for (const pauseMs of isWeeklyRun ? [0, 10, 50] : [10]) {
     it(`drains as quickly as 0.5.0, with ${pauseMs} ms between deletions`, async function () {
       const baseline = await measure(checkOutOrSkip(this, drainBaseline, createTempDir()), pauseMs);
       const ours = await measure(CONTROLLER_CHECKOUT, pauseMs);
