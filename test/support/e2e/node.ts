@@ -11,8 +11,8 @@ import { getNodeRootfs, images } from "./images";
 export const podCidr = "10.244.0.0/16";
 
 /**
- * Every exec probe starts the runtime, and with containerd's default that takes a tenth of a cluster's CPU time. CI
- * therefore uses crun. The full run and the availability measurements use the default.
+ * Every exec probe starts the runtime, and with containerd's default that takes a tenth of a cluster's CPU time. The tests
+ * therefore use crun. The weekly run and the availability measurements use the default.
  */
 const ociRuntime = isWeeklyRun ? "runc" : "crun";
 

@@ -10,5 +10,5 @@ const oneThread = { GOMAXPROCS: "1" };
 /** For the programs that the tests start themselves. */
 export const goEnv: Readonly<Record<string, string>> = { ...rareCollections, ...(isWeeklyRun ? {} : oneThread) };
 
-/** `NAME=VALUE` entries for pods and instances. The full run and the measurements leave them as they are in production. */
+/** `NAME=VALUE` entries for pods and instances. The weekly run and the measurements leave them as they are in production. */
 export const guestGoEnv: readonly string[] = isWeeklyRun ? [] : Object.entries(goEnv).map((entry) => entry.join("="));

@@ -28,8 +28,6 @@ export function describeWeekly(title: string, defineTests: DefineTests): void {
   (isWeeklyRun ? describe : describe.skip)(title, defineTests);
 }
 
-export { describeWeekly as describeInFullRun, isWeeklyRun as isFullRun, itWeekly as itInFullRun };
-
 /** A pipeline that runs as root can install what a suite needs, so it must not pass by skipping one. */
 export function isSkippingSuitesForbidden(): boolean {
   return process.env.CI === "true" && process.getuid?.() === 0;
