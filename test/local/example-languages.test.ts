@@ -44,7 +44,7 @@ function assertReachesConsul({ metadata, spec }: Pod) {
 
 /** Runs a Python program against Pulumi's mocks for Python, and prints each resource as a line of JSON. */
 const pythonRunner = `
-import json, runpy, sys
+import asyncio, json, runpy, sys
 import pulumi
 
 outputs, config = json.loads(sys.argv[1]), json.loads(sys.argv[2])
@@ -58,6 +58,8 @@ class Mocks(pulumi.runtime.Mocks):
     def call(self, args):
         return {}
 
+# The language host creates one too. Since 3.14, Python does not.
+asyncio.set_event_loop(asyncio.new_event_loop())
 pulumi.runtime.set_mocks(Mocks(), project="orders", stack="prod")
 pulumi.runtime.set_all_config(config)
 
