@@ -2,13 +2,13 @@ import * as pulumi from "@pulumi/pulumi";
 import { getRun } from "./run";
 import { formatUrn, logNow } from "./sdk";
 
-// Workarounds for problems that make a failed update hang, or hide its errors.
+// Workarounds for problems that make a failed update hang, or hide its errors. Node 26.1 has both hangs, and 26.15 neither.
 // See docs/contributing/assumptions/pulumi.md, "Loading the program".
 
 /**
  * Attaches a rejection handler to each output. No error is suppressed: the output still fails for all its consumers.
  *
- * Pulumi runs programs with the V8 debugger enabled. On Node 20, every rejection then triggers a search for a handler
+ * Pulumi runs programs with the V8 debugger enabled. Every rejection then triggers a search for a handler
  * along all paths through the dependent promises. The number of paths grows exponentially with each `apply`, so the
  * search can take many minutes if a chain of outputs ends without a handler.
  */

@@ -34,7 +34,7 @@ export function withoutDependencies<T>(output: pulumi.Output<T>): pulumi.Output<
 
 /**
  * Makes the outputs of a resource unknown if the engine did not create it, as in a refresh, a destroy or an update with
- * `--target`. The SDK can resolve them to undefined, which callbacks do not expect.
+ * `--target`. With an older CLI, the SDK resolves them to undefined, which callbacks do not expect.
  */
 export function unknownUnlessCreated<T>(resource: pulumi.CustomResource, output: pulumi.Output<T>): pulumi.Output<T> {
   return pulumi.all([resource.id, output]).apply(([, value]) => value as T);
