@@ -2,6 +2,7 @@
 import type { Program } from "./controller/program";
 import { isPassing, lookUp } from "./judge/lookups";
 import type { Application } from "./kubernetes/pod";
+import type { Shape } from "./kubernetes/shape";
 import { Random } from "./random";
 import { plainShape, wait } from "./rollout";
 import { stepMs, World } from "./world";
@@ -13,10 +14,10 @@ export interface ApiOutage {
   readonly measureListedMs: (durationMs: number) => Promise<number>;
 }
 
-export async function startApiOutage(program: Program): Promise<ApiOutage> {
+export async function startApiOutage(program: Program, fields: Partial<Shape> = {}): Promise<ApiOutage> {
   const world = new World(new Random("outage"), program, { isEmpty: true });
   const { cluster, ours } = world;
-  const shape = { ...plainShape, ownCheck: "ttl" } as const;
+  const shape = { ...plainShape, ownCheck: "ttl", ...fields } as const;
 
   const [application] = cluster.nodes.flatMap(
     (node, i) => cluster.createPod(`orders-${i}`, shape, 1, node).applications,

@@ -156,6 +156,16 @@ describe("the controller, while the API server is down", () => {
     assert.equal(await measureListedMs(60_000), 60_000);
   });
 
+  it("hides an instance only for a moment if its port has always dropped the node's connections", async () => {
+    // The model declares a port only on the host's network. A probe would prove that it has been open.
+    const shape = { isHostNetwork: true, probeSeconds: 0 };
+    const { application, measureListedMs } = await startApiOutage(buildProgram(CONTROLLER_CHECKOUT), shape);
+    application.pod.respond = () => "timeout";
+
+    const hiddenMs = 90_000 - (await measureListedMs(90_000));
+    assert.ok(hiddenMs <= 2000, `hidden for ${hiddenMs} ms`);
+  });
+
   it("is not needed for a crashed instance to return", async () => {
     const { world, application, measureListedMs } = await start();
     await measureListedMs(5000);
