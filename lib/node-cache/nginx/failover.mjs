@@ -131,11 +131,8 @@ async function retryWhileQuorumIsPossible(request, lookup, started) {
     if (await quorum.isLost(request)) return true;
     if (Date.now() > deadline || (round === 0 && !quorum.admitWaitingRead())) return false;
 
-    await tasks.waitUntil(
-      () => hasAnswer(started),
-      started,
-      Math.min(retryPauseMs.first * 2 ** round, retryPauseMs.max),
-    );
+    const pauseMs = Math.min(retryPauseMs.first * 2 ** round, retryPauseMs.max, quorum.getRemainingMs());
+    await tasks.waitUntil(() => hasAnswer(started), started, pauseMs);
     await trySources(request, lookup, started, Date.now() + maxWaitMs);
   }
   return false;

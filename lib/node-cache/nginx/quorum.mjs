@@ -79,6 +79,11 @@ async function getState(request) {
   return state;
 }
 
+/** @returns {number} until an election counts as a loss of quorum, or Infinity if there is none */
+function getRemainingMs() {
+  return ngx.shared.quorum.has("election started") ? maxElectionMs - getAgeMs("election started") : Infinity;
+}
+
 /** @param {NginxHTTPRequest} request @returns {Promise<boolean>} false while there is a leader, or can be one soon */
 async function isLost(request) {
   const state = await getState(request);
@@ -90,7 +95,7 @@ async function isLost(request) {
 
   // Servers can run and still elect nobody, for example without their data. Each read keeps this from expiring.
   ngx.shared.quorum.set("election started", ngx.shared.quorum.get("election started") || String(Date.now()));
-  return getAgeMs("election started") > maxElectionMs;
+  return getRemainingMs() <= 0;
 }
 
 /** @returns {boolean} whether one more read may wait for a leader in this incident */
@@ -105,4 +110,4 @@ function recordLeader() {
   ngx.shared.counters.delete("waiting reads");
 }
 
-export default { isLost, admitWaitingRead, recordLeader };
+export default { getRemainingMs, isLost, admitWaitingRead, recordLeader };

@@ -5,6 +5,7 @@ import {
   callScript,
   createRequest,
   delayed,
+  describeOutcome,
   FakeAgent,
   noLeader,
   useFakeNginx,
@@ -178,6 +179,26 @@ describe("the cache's choice of an answer", () => {
       nginx.setAgents(delayed(9000, noLeader));
 
       assert.equal(await readDuringElection(key), "200 elected");
+    });
+
+    it("gives every read the stored list after 15 to 18.5 s if all servers hang", async () => {
+      await store(folder, atIndex(5, "stored"));
+      nginx.setAgents(delayed(60_000, noLeader));
+      const outageAt = Date.now();
+
+      async function readAfter(delayMs: number) {
+        await new Promise((resolve) => setTimeout(resolve, delayMs));
+        const request = createRequest(folder);
+        await callScript("handlers", "route", request);
+        return { outcome: describeOutcome(request), endedMs: Date.now() - outageAt };
+      }
+      const reads = Promise.all(Array.from({ length: 30 }, (_, count) => readAfter(100 * count)));
+      await nginx.waitFor(reads);
+
+      for (const { outcome, endedMs } of await reads) {
+        assert.equal(outcome, "200 stored (stale)");
+        assert.ok(endedMs >= 15_000 && endedMs <= 18_500, `ended after ${endedMs} ms`);
+      }
     });
 
     it("gives a single key that exists without waiting", async () => {
