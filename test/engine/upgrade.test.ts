@@ -8,7 +8,7 @@ import { formatStackInit } from "../support/engine/vault";
 import { drainLog } from "../support/engine/region";
 import { previousRelease, releases } from "../support/released/commits";
 import { readStatefulResources } from "../support/released/stateful";
-import { itBeforeRelease, itWeekly } from "../support/runner/scope";
+import { isWeeklyRun, itBeforeRelease, itWeekly } from "../support/runner/scope";
 import { useTempDir } from "../support/runner/temp-dir";
 
 // A stack that an earlier release deployed upgrades with a single `pulumi up`. The earlier releases come from the git
@@ -17,8 +17,8 @@ import { useTempDir } from "../support/runner/temp-dir";
 /** The first of these defines the first format of stored data. */
 const coreReleases = ["7557ffd", previousRelease];
 
-/** These have no format of stored data that another release in the list lacks. */
-const weeklyReleases = ["d12c139", "7216899b"];
+/** The first two have no format of stored data of their own. The test of a broken state deploys the third. */
+const weeklyReleases = ["d12c139", "7216899b", "c228c951"];
 
 /** Entries of the region's log that neither stop an instance nor restart Consul. */
 const nonDisruptiveEvent =
@@ -65,7 +65,9 @@ describe("upgrading a stack from an earlier release", function () {
       await project.expectSuccess(project.up);
 
       deepEqual(await readStateful(), before);
-      await project.expectSuccess(`${project.up} --expect-no-changes`);
+      if (isWeeklyRun || coreReleases.includes(commit) || breakState) {
+        await project.expectSuccess(`${project.up} --expect-no-changes`);
+      }
       return drainLog(region);
     } finally {
       project.remove();
