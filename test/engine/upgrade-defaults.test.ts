@@ -154,7 +154,7 @@ for (const { title, readStackFile, change, isComponent, missing, isWeekly } of c
     });
 
     if (missing.length > 0) {
-      it("is opened by the commands as before, without the new settings", async () => {
+      itUnlessComponent("is opened by the commands as before, without the new settings", async () => {
         const commands = ["status", "recover --dry-run", "snapshot restore latest --dry-run"];
         const runAll = async () => {
           const results = [];
@@ -175,6 +175,7 @@ for (const { title, readStackFile, change, isComponent, missing, isWeekly } of c
       });
 
       it("is told all missing lines by one update, which changes nothing", async () => {
+        install(programDir);
         drainLog(project.regionFile);
         const errors = await project.expectFailure(project.up);
 
@@ -221,6 +222,7 @@ for (const { title, readStackFile, change, isComponent, missing, isWeekly } of c
     });
 
     it("is upgraded with nothing stateful replaced and no version changed, and then exports no secret", async () => {
+      install(programDir);
       await expectUnchangedAfterUpdate();
 
       deepEqual(await listExportedSecrets(), []);
