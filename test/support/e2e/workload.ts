@@ -56,11 +56,14 @@ export async function createAppNamespace(kubectl: Kubectl): Promise<void> {
   await kubectl.apply({ apiVersion: "v1", kind: "Namespace", metadata: { name: appNamespace } });
 }
 
-/** @param timeoutSeconds when a probe's request counts as failed. The default is for tests on a slow host. */
+/**
+ * @param timeoutSeconds when a probe's request counts as failed. The default is for tests on a slow host, and exceeds
+ * the 20 s that the cache may wait for an election.
+ */
 export async function deployWorkload(
   kubectl: Kubectl,
   options: WorkloadOptions = { springDiscovery: "heartbeat" },
-  timeoutSeconds = 20,
+  timeoutSeconds = 30,
 ): Promise<void> {
   await kubectl.apply(buildProbes(options, timeoutSeconds));
   await deployStock(kubectl, options);
