@@ -204,6 +204,8 @@ export function describeTakeover(getTestbed: () => AgentTestbed): void {
       await vm.run("systemctl restart consul");
       await vm.waitUntil(setToken);
       await vm.waitUntil(checkRedis);
+      // Setting a token starts a full sync within 3 s. If the agent has left by then, that registers redis again.
+      await vm.run("sleep 4");
 
       const { stderr } = await runUserData(vm, agent);
 
