@@ -15,11 +15,11 @@ const actions = [
   "RebootInstance",
   "StopInstance",
   "StartInstance",
+  "DescribeDisks",
 ] as const;
 
 /** A rollout continues without these permissions. */
-type OptionalAction =
-  "DescribeDisks" | "DescribeInstanceAutoRenewAttribute" | "DescribeResourcesModification" | "DescribeUserData";
+type OptionalAction = "DescribeInstanceAutoRenewAttribute" | "DescribeResourcesModification" | "DescribeUserData";
 
 export const requiredPermissions = actions.map((action) => `ecs:${action}`);
 

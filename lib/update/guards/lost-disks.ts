@@ -34,8 +34,10 @@ export async function checkLostDisks(
   const { names } = update.transport;
   const diskIds = names.map((name) => findStoredDisk(state, name)?.id);
   const storedIds = diskIds.filter((id) => id !== undefined);
-  // The state may not show the result of `--refresh` yet. If this call fails, the provider cannot create a disk either.
-  const existingIds = await cloud.listExistingDisks(storedIds).catch(() => storedIds);
+  if (storedIds.length === 0) return;
+
+  // The state may not show the result of `--refresh` yet.
+  const existingIds = await cloud.listExistingDisks(storedIds);
   const withDisk = names.filter((_, i) => existingIds.includes(diskIds[i] ?? ""));
   if (isMajority(withDisk, names)) return;
 

@@ -143,8 +143,8 @@ describe("docs/ram-policy-read-only.json", () => {
   it("allows exactly the calls of init and doctor, except the dry run", () => {
     const permissions = readPolicy("docs/ram-policy-read-only.json").flatMap(({ Action }) => Action);
 
-    // Only `recover` and an update list disks, and only `server` ends subscriptions.
-    const excluded = ["ecs:RunInstances", "ecs:DescribeDisks", "ecs:ModifyInstanceChargeType"];
+    // Only `server` ends subscriptions.
+    const excluded = ["ecs:RunInstances", "ecs:ModifyInstanceChargeType"];
     // Only an update, and the commands that reach the servers, make these calls.
     excluded.push("ecs:DescribeInstanceAutoRenewAttribute", "ecs:DescribeUserData");
     excluded.push(...requiredPermissions.filter((permission) => permission !== "ecs:DescribeInstances"));

@@ -78,10 +78,8 @@ describe("checkLostDisks", () => {
   it("rejects the update if ECS has lost most disks, although the state still lists them", () =>
     rejects(check({ existing: ["consul-2"] }), error));
 
-  it("relies on the state if ECS does not respond", async () => {
-    await rejects(check({ stored: ["consul-2"], existing: undefined }), error);
-    deepEqual(await check({ existing: undefined }), []);
-  });
+  it("rejects the update if ECS does not respond, because a refresh may have found the disks deleted", () =>
+    rejects(check({ existing: undefined }), /timeout/));
 
   it("only warns if gate.skip lists the survivor", async () => {
     match((await check({ existing: ["consul-2"], skipped: "consul-2" })).join(), error);
@@ -90,6 +88,7 @@ describe("checkLostDisks", () => {
   const allowed: Record<string, Situation> = {
     "most disks exist": { existing: ["consul-1", "consul-2"] },
     "the survivor reports a leader": { existing: ["consul-2"], leader: "10.0.0.2:8300" },
+    "the state has no disk to look up": { stored: [], existing: undefined },
     "the first deployment has not finished": { stored: ["consul-2"], existing: ["consul-2"], hasClusterId: false },
   };
   for (const [title, situation] of Object.entries(allowed)) {
