@@ -34,6 +34,10 @@ export function parseCommandLine(words: readonly string[], { server, node, asSer
   if (args[0] === "leave" && server === undefined) {
     throw new UsageError("`consul leave` removes the server that it runs on. Choose that server with --server");
   }
+  // Its list needs agent:read and service:read, which the tokens of --node lack.
+  if (args[0] === "maint" && args.length === 1 && server === undefined) {
+    throw new UsageError(`to list what is in maintenance mode, run \`${formatCommand("status")}\``);
+  }
   if (args[0] === "maint" && (server ?? node) === undefined && !args.some((arg) => /^--?h(elp)?$/.test(arg))) {
     throw new UsageError(
       "`consul maint` acts only on the node that it runs on. Choose an agent with --node, or a server with --server. " +

@@ -26,6 +26,13 @@ describe("the command line of exec", () => {
     deepEqual(parseCommandLine(maint, { server: "a" }).args, ["maint", "-enable"]);
   });
 
+  it("points to status for the list of maint, which no token of --node may read", () => {
+    for (const placement of [{}, { node: "a" }, { node: "a", asService: "orders" }]) {
+      throws(() => parseCommandLine(["consul", "maint"], placement), /run `npm run status`/);
+    }
+    deepEqual(parseCommandLine(["consul", "maint"], { server: "a" }).args, ["maint"]);
+  });
+
   it("rejects --as-service on a server, where the command would get the management token", () => {
     throws(() => parseCommandLine(["consul", "members"], { asService: "orders" }), /only with --node/);
   });
