@@ -140,7 +140,8 @@ def list_values(tokens: List[str]) -> List[Tuple[str, Any]]:
         elif following in ("=", ":", "{"):
             path += "." + to_key(token)
         else:
-            values.append((path[1:], to_value(token)))
+            if token != "null":
+                values.append((path[1:], to_value(token)))
             path = parents[-1]
     return values
 
@@ -360,8 +361,9 @@ def select_kept_settings(old: Settings, new: Settings) -> Settings:
     for domain in list_missing_domains(old, new):
         kept["alt_domain"] = domain
     for protocol in ("dns", "http"):
-        if get_port(old, protocol) and get_client_address(old, protocol) in WILDCARDS:
-            kept["addresses." + protocol] = get_client_address(old, protocol)
+        for address in get_client_address(old, protocol).split():
+            if get_port(old, protocol) and address in WILDCARDS:
+                kept["addresses." + protocol] = address
 
     return {key: value for key, value in kept.items() if key not in new}
 

@@ -121,6 +121,13 @@ describe("agent_plan.py", () => {
       deepEqual(JSON.parse(readStaged(keptFile)), { recursors: ["10.0.0.2", "10.0.0.3"] });
     });
 
+    it("takes null for a setting that is not set, as Consul does", () => {
+      const config = JSON.stringify({ domain: null, recursors: null, ports: { dns: null } });
+
+      equal(plan({ ...oldConfig, "etc/dns.json": config }).status, 0);
+      equal(existsSync(join(stage, keptFile)), false);
+    });
+
     it("prefers the stack's settings", () => {
       const config = JSON.stringify({ ...newConfig, recursors: ["10.0.0.9"], alt_domain: "corp" });
       const old = 'recursors = ["10.0.0.2"]\ndomain = "corp"';
@@ -187,6 +194,12 @@ describe("agent_plan.py", () => {
 
       match(stdout, /warning: [^]*GRPC on port 8502/);
       equal(status, 0);
+    });
+
+    it("keeps 0.0.0.0 at boot, although it cannot keep a socket beside it", () => {
+      planAtBoot('addresses { http = "0.0.0.0 unix:///run/consul.sock" }');
+
+      deepEqual(JSON.parse(readStaged(keptFile)), { addresses: { http: "0.0.0.0" } });
     });
 
     it("rejects DNS on port 53 even at boot", () => {
