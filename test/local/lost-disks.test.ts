@@ -6,9 +6,7 @@ const servers = ["server-1", "server-2", "server-3"];
 
 describe("losing every server's disk without a snapshot", function () {
   this.timeout(600_000);
-  // Each poll of sweep.sh waits until the agent gives up on its RPCs, which takes 7 s by default.
-  const extraConfig = { performance: { rpc_hold_timeout: "500ms" } };
-  const cluster = useCluster({ agents: 2, agentSettings: { extraConfig } });
+  const cluster = useCluster({ agents: 2 });
 
   it("does not restart agents while the servers are merely stopped", async () => {
     await Promise.all(servers.map((name) => cluster.stopNode(name)));
@@ -16,7 +14,7 @@ describe("losing every server's disk without a snapshot", function () {
     const startedAt = Date.now();
 
     // Outlast the polling of sweep.sh. Consul gives no reason for one of every two failed calls.
-    while (Date.now() < startedAt + 80_000) {
+    while (Date.now() < startedAt + 200_000) {
       const calls = [1, 2].map(() => cluster.api("agent-1", null).get("status/leader"));
       ok((await Promise.allSettled(calls)).every(({ status }) => status === "rejected"));
       await sleep(1000);

@@ -25,8 +25,6 @@ export interface TestClusterOptions extends Pick<ClusterOptions, "binary" | "con
   readonly agents?: number;
   /** Added to the nodes in consul:servers. */
   readonly serverSettings?: object;
-  /** Added to the nodes in consul:agents. */
-  readonly agentSettings?: object;
   /** How long a node caches tokens and policies, for a test that would otherwise wait for Consul's 30 s. */
   readonly aclCacheSeconds?: number;
 }
@@ -42,20 +40,11 @@ export class TestCluster extends Cluster {
   private readonly hasOneServer: boolean;
   private readonly aclCacheSeconds: number | undefined;
 
-  constructor({
-    servers = 3,
-    agents = 1,
-    serverSettings,
-    agentSettings,
-    aclCacheSeconds,
-    ...options
-  }: TestClusterOptions = {}) {
+  constructor({ servers = 3, agents = 1, serverSettings, aclCacheSeconds, ...options }: TestClusterOptions = {}) {
     const prefix = reservePrefix();
     const tempDir = join(tmpdir(), `cluster-${randomUUID().slice(0, 8)}`);
     const config = { ...loopbackConfig(prefix, Math.max(servers, 3), agents), ...options.config };
     config["consul:servers"] = JSON.stringify({ ...JSON.parse(config["consul:servers"] ?? ""), ...serverSettings });
-    if (agentSettings)
-      config["consul:agents"] = JSON.stringify({ ...JSON.parse(config["consul:agents"] ?? ""), ...agentSettings });
     super({ dir: join(tempDir, "cluster"), ...options, config });
 
     this.prefix = prefix;
