@@ -291,13 +291,17 @@ describe("runbooks, as printed, on real nodes and cloud-init servers", function 
     });
   });
 
-  it("revokes a leaked token while a server is down", async () => {
-    await stacks.region.setPower("consul-1", "stop");
-    stacks.configure("prod", { "consul:gate": { skip: ["consul-1"] } });
+  // Last, because the server stays down. Mocha would run a test outside a `describe` before those inside one.
+  describe("while a server is down", () => {
+    before(() => stacks.region.setPower("consul-1", "stop"));
 
-    await expectRevocation(3);
+    it("revokes a leaked token", async () => {
+      stacks.configure("prod", { "consul:gate": { skip: ["consul-1"] } });
 
-    const { instances } = readRegion(stacks.env.REGION_FILE ?? "");
-    assert.equal(Object.values(instances).find(({ name }) => name === "consul-1")?.status, "Stopped");
+      await expectRevocation(3);
+
+      const { instances } = readRegion(stacks.env.REGION_FILE ?? "");
+      assert.equal(Object.values(instances).find(({ name }) => name === "consul-1")?.status, "Stopped");
+    });
   });
 });
