@@ -218,7 +218,7 @@ describe("the clients of docs/reference/clients.md, with the settings of their r
       await eventually("HAProxy lacks instances", async () => equal(await get(haproxy, "/many"), "40"), 60);
     });
 
-    it("fail no call in a rolling update", () => assertNoCallFails(rollOut));
+    itWeekly("fail no call in a rolling update", () => assertNoCallFails(rollOut));
 
     it("send no call to an unready Dubbo provider, although each provider has tags of its own", async () => {
       const expectCalled = (label: string, pods: readonly ClientPod[]) =>

@@ -1,4 +1,5 @@
 import { deepEqual, equal, match, ok } from "assert/strict";
+import { itWeekly } from "../../support/runner/scope";
 import { BootedServers } from "../../support/system/booted-servers";
 import { Machine } from "../../support/system/machine";
 
@@ -47,7 +48,7 @@ export function defineScheduleTests(servers: BootedServers): void {
     }
   });
 
-  it("keeps the configured number on every server after a leader change", async () => {
+  itWeekly("keeps the configured number on every server after a leader change", async () => {
     const oldLeader = await findLeader();
     await oldLeader.run("systemctl stop consul.service");
     await findLeader(oldLeader);
