@@ -141,7 +141,7 @@ const table = {
   "local/contents-model": { tier: "release" },
   "local/gossip": { tier: "release" },
   "local/interrupt": { tier: "release" },
-  "local/monitoring": { tier: "release", needs: ["packaged-promtool"] },
+  "local/monitoring": { tier: "release", needs: ["packaged-promtool", "promtool"] },
   "local/operations-version": { tier: "release", needs: ["consul-previous"] },
   "local/ci-maintain": { tier: "release" },
   "local/schedule": { tier: "release" },
