@@ -101,8 +101,7 @@ describe("day-two commands in a random sequence", function () {
     if (MODEL_SEED === undefined && length >= kinds.length) {
       for (const outcome of [
         ...kinds.filter((kind) => !skippedKinds.includes(kind)),
-        ...(isWeeklyRun ? disturbances : ["SIGKILL"]),
-        "up during a rotation",
+        ...(isWeeklyRun ? [...disturbances, "up during a rotation"] : ["SIGKILL"]),
       ]) {
         ok(outcome in counts, `the sequence had no ${outcome}`);
       }
