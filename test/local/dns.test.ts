@@ -212,8 +212,9 @@ describe("DNS for pods", function () {
     const moveIndex = Number((await readRaftStats(await cluster.waitForLeader())).last_log_index);
     const hasSnapshot = async (server: string) =>
       Number((await readRaftStats(server)).last_snapshot_index) >= moveIndex;
-    for (const deadline = Date.now() + 120_000; Date.now() < deadline; await sleep(1000)) {
+    for (const deadline = Date.now() + 120_000; Date.now() < deadline;) {
       if ((await Promise.all(servers.map(hasSnapshot))).every(Boolean)) break;
+      await sleep(1000);
     }
 
     const answers: string[] = [];
