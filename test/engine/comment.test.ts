@@ -5,6 +5,7 @@ import { requirePulumi } from "../support/engine/project";
 import { CheckResult, getCommentFile, Repository, typicalPullRequests } from "../support/engine/pull-requests";
 import { readProjectFile } from "../support/project/project-files";
 import { useCleanups } from "../support/runner/cleanup";
+import { itWeekly } from "../support/runner/scope";
 
 type Name = keyof typeof typicalPullRequests;
 
@@ -129,7 +130,7 @@ describe("the comment on a pull request", function () {
     doesNotMatch(comment, /hunter2/);
   });
 
-  it("says how to revoke the last tokens", async () => {
+  itWeekly("says how to revoke the last tokens", async () => {
     const { comment } = await repository.check({ settings: { apps: undefined, "agents.controller": undefined } });
 
     match(comment, /would remove the stack's last ACL tokens.*Set consul:apps to \[\]/);
