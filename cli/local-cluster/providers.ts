@@ -166,7 +166,7 @@ const handlers: Readonly<Record<string, ResourceHandler>> = {
     supportedInputs: ["length", "lower", "upper", "numeric", "special", "overrideSpecial"],
     create: generatePassword,
   },
-  "random:index/randomUuid7:RandomUuid7": { supportedInputs: [], create: generateUuid7 },
+  "random:index/randomUuid7:RandomUuid7": { supportedInputs: ["keepers"], create: generateUuid7 },
   "tls:index/privateKey:PrivateKey": {
     supportedInputs: ["algorithm", "ecdsaCurve"],
     create: async (inputs) => (await import("./certificates")).generatePrivateKey(inputs),
