@@ -178,7 +178,7 @@ describe("a failed update", function () {
     const removal = {
       sites: [],
       prepare: () => instances.update({ host: "inline", args: instances.getArgs({ "servers.protect": true }) }),
-      change: { "servers.protect": true, apps: undefined },
+      change: { "servers.protect": true, backups: {} },
       error: /would delete protected resources/,
     };
 

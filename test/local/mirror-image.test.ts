@@ -138,7 +138,7 @@ describe("npm run mirror -- --image", function () {
 
       const copy = `${address}/acr/consul:${pinnedVersion}`;
       deepEqual((await runCrane("manifest", copy)).match(/(?<="architecture":")\w+/g), ["amd64", "arm64"]);
-      equal(settings[1], `consul:imageDigest: ${await runCrane("digest", copy)}`);
+      equal(settings[2], `consul:imageDigest: ${await runCrane("digest", copy)}`);
       match(settings.join("\n"), /allows no anonymous pulls/);
     });
 
