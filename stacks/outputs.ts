@@ -1,6 +1,7 @@
 import * as pulumi from "@pulumi/pulumi";
 import { AppAccess, EnvVar, tokenVariables } from "../components/kubernetes/apps/app-access";
 import { createRunError, failUpdateIfUnhandled } from "../components/pulumi/failure";
+import { resolveIfKnown } from "../components/pulumi/resolve-output";
 
 export type {
   AppAccess,
@@ -132,13 +133,28 @@ export function consulOutputs(stack: pulumi.StackReference): ConsulOutputs {
 function readOutput(stack: pulumi.StackReference, field: OutputName): pulumi.Output<unknown> {
   // Not `stack.outputs`: reading the whole map would make every field secret if any one of them is.
   const output = pulumi
-    .all([stack.name, stack.getOutput("outputsVersion"), stack.getOutput(field)])
-    .apply(([stackName, version, value]: [string, unknown, unknown]) => {
+    .all([stack.name, stack.getOutput("outputsVersion"), stack.getOutput(field), checkComplete(stack)])
+    .apply(([stackName, version, value]: [string, unknown, unknown, unknown]) => {
       checkVersion(stack, stackName, version);
       checkValue(stack, stackName, field, value);
       return value;
     });
   return isSecret[field] ? pulumi.secret(output) : output;
+}
+
+/**
+ * `up --target` can store an output as unknown. The SDK then treats every output of that stack as unknown, even in an
+ * update, so it would skip the other checks and deploy the reader's resources without those values.
+ */
+async function checkComplete(stack: pulumi.StackReference): Promise<void> {
+  const outputs = (await resolveIfKnown(stack.outputs, { evenInPart: true })) ?? {};
+  if (!Object.values(outputs).some(pulumi.containsUnknowns)) return;
+
+  const stackName = await resolveIfKnown(stack.name);
+  throw getSharedError(
+    stack,
+    `stack ${stackName} has outputs without a value, because its last update was incomplete. Run \`pulumi up\` on that stack`,
+  );
 }
 
 function checkVersion(stack: pulumi.StackReference, stackName: string, version: unknown): void {

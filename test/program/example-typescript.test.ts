@@ -2,6 +2,7 @@ import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { readdirSync, readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import ts from "typescript";
+import { unknownValue } from "../../components/pulumi/decrypted-state";
 import { toPolicyResource } from "../../cli/commands/preview/preview";
 import { ProgramRun } from "../../cli/offline/run-program";
 import { programDir } from "../../cli/project/paths";
@@ -99,6 +100,8 @@ describe("the TypeScript example, in a separate repository with the outputs pack
       "dist/components/pulumi/failure.js",
       "dist/components/pulumi/operation.d.ts",
       "dist/components/pulumi/operation.js",
+      "dist/components/pulumi/resolve-output.d.ts",
+      "dist/components/pulumi/resolve-output.js",
       "dist/components/pulumi/run.d.ts",
       "dist/components/pulumi/run.js",
       "dist/components/pulumi/sdk.d.ts",
@@ -203,6 +206,11 @@ describe("the TypeScript example, in a separate repository with the outputs pack
       "is from an older release that lacks an output",
       { ...exampleOutputs, apps: undefined },
       /has no output "apps"\. Run `pulumi up` on that stack with this release/,
+    ],
+    [
+      "has an output that a targeted update has left unknown",
+      { ...exampleOutputs, consulVersion: unknownValue },
+      /has outputs without a value, because its last update was incomplete\. Run `pulumi up` on that stack/,
     ],
     [
       "has a different outputs version",
