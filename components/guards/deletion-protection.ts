@@ -4,9 +4,11 @@
 import * as pulumi from "@pulumi/pulumi";
 import { getName } from "../../lib/update/cluster-state";
 import { deletionProtectionSuffix } from "../../lib/update/resource-names";
+import { formatDocsPath } from "../../lib/util/hints";
 import { formatNames } from "../../lib/util/names";
 import { parseUrn } from "../../lib/util/urn";
 import { createLog, isUpdating } from "../lifecycle";
+import { createRunError } from "../pulumi/failure";
 import { readFlag, usesPlan } from "../pulumi/operation";
 import { resolveIfKnown } from "../pulumi/resolve-output";
 import { DeclaredResource, getOperation, getRun } from "../pulumi/run";
@@ -28,6 +30,8 @@ export function protectFromDestroy({ name: cluster, opts }: Scope): void {
   const declared = getRun().resources.filter((resource) => resource.cluster === cluster);
   const isProtected = declared.some(({ protect }) => protect);
 
+  if (isProtected) rejectDestroy(name);
+
   // The Stash also exists without protection: an update can unprotect a resource, but cannot delete a protected one.
   // It still comes last then. Otherwise an update that fails would lift the protection, and with `--target`, the engine
   // would register the stored dependencies twice.
@@ -36,6 +40,20 @@ export function protectFromDestroy({ name: cluster, opts }: Scope): void {
     return isProtected ? dependencies : [];
   });
   new pulumi.Stash(name, { input: "" }, { ...opts, dependsOn, ...(isProtected && { protect: true }) });
+}
+
+/**
+ * A destroy that runs the program skips whatever depends on a resource that is not deployed yet. If that includes the
+ * Stash, the engine deletes other resources beside it before it finds that the Stash is protected.
+ */
+function rejectDestroy(name: string): void {
+  const { cli } = getRun();
+  if (getOperation() !== "destroy" || readFlag(cli, "--ignore-protect") || readFlag(cli, "--target", "t")) return;
+
+  const page = formatDocsPath("operations/change-and-upgrade.md#deletion-protection");
+  throw createRunError(
+    `${name} is protected by the settings, so a destroy with --run-program deletes nothing. Omit that flag, and see ${page}`,
+  );
 }
 
 async function listDependencies(declared: readonly DeclaredResource[]): Promise<pulumi.Resource[]> {

@@ -75,7 +75,7 @@ describe("contents with the real engine", function () {
     afterEach(() => project.remove());
 
     it("keeps a key that moves to a stack that is deployed later", async () => {
-      await createStack("two", withOrders);
+      await createStack("two", { ...withOrders, "consul:cluster": { context: "fake", namespace: "two" } });
       await up();
       const before = await test.consul.get("kv/config/limit");
 
@@ -95,7 +95,11 @@ describe("contents with the real engine", function () {
       await assertKeys({ "config/limit": "5" });
       match(await previewComment(), /config\/limit/);
 
-      await project.expectSuccess(`${project.destroy} --run-program`);
+      // The stack has created the agents' token, so it is protected.
+      const refusal = await project.expectFailure(`${project.destroy} --run-program`);
+      doesNotMatch(refusal, /integrity failure| deleted /);
+
+      await project.expectSuccess(`${project.destroy} --run-program --ignore-protect`);
       await assertKeys({ "config/limit": "5" });
       deepEqual(parseState(await project.expectSuccess("pulumi stack export -s one")), []);
     });
@@ -125,7 +129,7 @@ describe("contents with the real engine", function () {
 
       await test.consul.putKeys({ "config/limit": "6" });
       match(await project.expectFailure(project.up), /kv\/config\/limit \(changed in Consul\)\s+-6\s+\+5/);
-      await project.expectSuccess(project.destroy);
+      await project.expectSuccess(`${project.destroy} --ignore-protect`);
       await assertKeys({ "config/limit": "6" });
     });
 

@@ -84,6 +84,19 @@ describe("a destroy of a protected cluster", function () {
       await project.expectSuccess(`${project.up} --expect-no-changes`);
     });
 
+    it("deletes nothing if it runs the program with an application that is not deployed", async () => {
+      // The engine stores a new component even in a destroy.
+      const listUrns = async () =>
+        (await exportResources(project)).flatMap(({ urn }) => (urn.endsWith("::consul-access") ? [] : [urn])).sort();
+      const before = { urns: await listUrns(), cloud: readResources(project.regionFile) };
+      configure(apps);
+
+      for (const flags of ["", "--continue-on-error", "--exclude-protected"]) {
+        match(await project.expectFailure(`${project.destroy} --run-program ${flags}`), /is protected/);
+        deepEqual({ urns: await listUrns(), cloud: readResources(project.regionFile) }, before, flags);
+      }
+    });
+
     itWeekly("does not break the state of an update that leaves out new resources", async () => {
       configure(apps);
       for (const flags of [

@@ -1,6 +1,6 @@
 // test/engine/refused-destroy.test.ts and selective-updates.test.ts show what the engine does with these dependencies.
 import * as pulumi from "@pulumi/pulumi";
-import { deepEqual, match } from "assert/strict";
+import { deepEqual, match, rejects } from "assert/strict";
 import { protectFromDestroy } from "../../../../components/guards/deletion-protection";
 import { parseOperation } from "../../../../components/pulumi/operation";
 import { resolveIfKnown } from "../../../../components/pulumi/resolve-output";
@@ -109,4 +109,11 @@ describe("protectFromDestroy", () => {
       deepEqual(warnings, []);
     });
   }
+
+  it("stops a destroy that runs the program of a protected stack, unless it ignores the protection", async () => {
+    await rejects(run({ command: "destroy --run-program" }), /is protected by the settings/);
+
+    await run({ command: "destroy --run-program --ignore-protect" });
+    await run({ command: "destroy --run-program", isProtected: false });
+  });
 });
