@@ -46,8 +46,8 @@ const invocations: Readonly<Record<string, readonly (readonly [args: string, res
     [`acme/${agents}`, /servers in prod-servers[^]*Voters +3 of 3/],
   ],
   // The fake instances print nothing for these commands.
-  logs: [["consul-1", /consul-1: unexpected output/]],
-  exec: [["-- consul members", /consul-1: unexpected output/]],
+  logs: [["consul-1", /consul-1: the command ended with status Failed/]],
+  exec: [["-- consul members", /consul-1: the command ended with status Failed/]],
   debug: [["", /debug bundle of stack prod-servers/]],
   due: [
     ["", /acme\/prod-servers: nothing is due/],
@@ -211,7 +211,11 @@ describe("two stacks on Pulumi Cloud, in another organization than the user's de
       agents,
     );
 
+    const urn = `urn:pulumi:${agents}::consul::consul:index:AccessTokens$consul:index:Grants::consul-access-grants`;
+    await project.expectSuccess(`pulumi state protect '${urn}' --yes -s acme/${agents}`);
+
     const text = await project.expectFailure(`pulumi up -s acme/${agents} ${unattended}`);
+    await project.expectSuccess(`pulumi state unprotect '${urn}' --yes -s acme/${agents}`);
 
     match(text, /pulumi state unprotect .* -s acme\/prod-agents/);
     doesNotMatch(text, unqualifiedCommand);

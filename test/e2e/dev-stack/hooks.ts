@@ -62,13 +62,16 @@ export function defineHookTests(getStack: () => DevStack): void {
   });
 
   it("leaves discovery before it stops", async () => {
+    // Instances of the earlier tests' workload may still be registered, although critical.
+    const address = (await listInstances("?passing"))[0]?.Service.Address;
+    const listOwn = async () => (await listInstances()).filter(({ Service }) => Service.Address === address);
     await kubectl("delete", "pod", "first", "--wait=false");
 
     await eventually("the instance was never in maintenance mode", async () => {
-      match(JSON.stringify(await listInstances()), /_service_maintenance/);
+      match(JSON.stringify(await listOwn()), /_service_maintenance/);
     });
     await kubectl("wait", "--for=delete", "pod/first", "--timeout=120s");
-    await eventually("the instance stays registered", async () => equal((await listInstances()).length, 0));
+    await eventually("the instance stays registered", async () => equal((await listOwn()).length, 0));
   });
 
   it("still starts after the ConfigMap has lost the script, until its own stack is updated", async () => {
