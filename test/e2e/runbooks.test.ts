@@ -163,12 +163,12 @@ describe("runbooks, as printed, on real nodes and cloud-init servers", function 
     await onAllServers(fillDisk);
     const results = await onAllServers((server) => server.exec("systemctl start consul-snapshot", { timeout: 180 }));
     await freeDisks();
-    const leader = stacks.region.machines[results.findIndex(({ code }) => code !== 0)];
-    assert.ok(leader, "no snapshot failed");
+    const failed = stacks.region.machines.filter((_, index) => results[index]?.code !== 0);
+    assert.ok(failed[0], "no snapshot failed");
 
     await page.run("consul-alicloud status", { status: 1, retry: true });
-    await page.run("consul-alicloud logs", { placeholders: { "consul-2": leader.name } });
-    await page.run("systemctl start", { shell: openServerShell(leader) });
+    await page.run("consul-alicloud logs", { placeholders: { "consul-2": failed[0].name } });
+    for (const server of failed) await page.run("systemctl start", { shell: openServerShell(server) });
 
     await page.run("consul-alicloud status", { retry: true });
     await page.run("verify");

@@ -110,7 +110,8 @@ describe("the local stack", function () {
     it(`runs the documented \`${prefix}\` commands`, async () => {
       const urn = (await listResources()).find(({ type }) => type.startsWith("random:"))?.urn ?? "";
       const concreteCommands = plainCommands
-        .filter((command) => command.startsWith(prefix))
+        // Prose also names the command without its arguments.
+        .filter((command) => command.startsWith(prefix) && command !== "pulumi config set")
         .map((command) => command.replace(/ -s \S+/, "").replace("<urn>", urn));
 
       ok(concreteCommands.length > 0, `the manual has no \`${prefix}\` command`);

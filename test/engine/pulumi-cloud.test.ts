@@ -47,7 +47,8 @@ const invocations: Readonly<Record<string, readonly (readonly [args: string, res
   ],
   // The fake instances print nothing for these commands.
   logs: [["consul-1", /consul-1: the command ended with status Failed/]],
-  exec: [["-- consul members", /consul-1: the command ended with status Failed/]],
+  // The fake servers run the command on this host.
+  exec: [["-- consul version", /acme\/prod-servers\n.*(bin\/consul: not found|Consul v\d)/]],
   debug: [["", /debug bundle of stack prod-servers/]],
   due: [
     ["", /acme\/prod-servers: nothing is due/],
