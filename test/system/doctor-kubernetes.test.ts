@@ -283,7 +283,11 @@ describe("doctor's Kubernetes checks, on a real API server", function () {
     const verbs = ["get", "list", "watch", "create", "patch", "delete"];
     const resources = ["namespaces", "configmaps", "secrets", "services", "serviceaccounts", "pods", "resourcequotas"];
     const rules = [
-      { apiGroups: [""], resources: [...resources, "endpoints", "nodes", "persistentvolumeclaims", "pods/exec"], verbs },
+      {
+        apiGroups: [""],
+        resources: [...resources, "endpoints", "nodes", "persistentvolumeclaims", "pods/exec"],
+        verbs,
+      },
       { apiGroups: ["apps", "batch", rbac, "scheduling.k8s.io", "monitoring.coreos.com"], resources: ["*"], verbs },
       { apiGroups: [rbac], resources: ["clusterroles"], verbs: ["bind"] },
     ];
