@@ -176,12 +176,9 @@ describe("docs/operations/replace-cluster.md", function () {
     const { stdout } = await page.run("--join");
 
     const { allowedCidrs } = readSetting("prod-servers", "servers") as ServersBlock;
-    const extend = (key: "nodes" | "api") => [
-      ...allowedCidrs[key],
-      ...(new RegExp(`allowedCidrs.${key} +(.*)`).exec(stdout)?.slice(1) ?? []),
-    ];
+    const added = /allowedCidrs\.nodes +(.*)/.exec(stdout)?.slice(1) ?? [];
     firstCidrs = allowedCidrs.nodes;
-    editServers({ allowedCidrs: { nodes: extend("nodes"), api: extend("api") } });
+    editServers({ allowedCidrs: { nodes: [...allowedCidrs.nodes, ...added] } });
 
     const readStarts = () =>
       Promise.all(stacks.region.machines.map((server) => server.run("systemctl show --value -p InvocationID consul")));

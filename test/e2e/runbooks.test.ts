@@ -168,7 +168,8 @@ describe("runbooks, as printed, on real nodes and cloud-init servers", function 
 
     await page.run("consul-alicloud status", { status: 1, retry: true });
     await page.run("consul-alicloud logs", { placeholders: { "consul-2": failed[0].name } });
-    for (const server of failed) await page.run("systemctl start", { shell: openServerShell(server) });
+    await page.run("systemctl start", { shell: openServerShell(failed[0]) });
+    for (const server of failed.slice(1)) await server.run("systemctl start consul-snapshot", { timeout: 180 });
 
     await page.run("consul-alicloud status", { retry: true });
     await page.run("verify");
