@@ -116,9 +116,14 @@ const probedProperty = /^_|^then$|^toJSON$/;
  * fails if the stack does not export it, or if the stack has a different `outputsVersion`.
  */
 export function consulOutputs(stack: pulumi.StackReference): ConsulOutputs {
+  let completeness: Promise<void> | undefined;
+
   return new Proxy(isSecret as unknown as ConsulOutputs, {
     get(target, field) {
-      if (Object.hasOwn(target, field)) return readOutput(stack, field as OutputName);
+      if (Object.hasOwn(target, field)) {
+        completeness ??= checkComplete(stack);
+        return readOutput(stack, field as OutputName, completeness);
+      }
 
       // Catches what the compiler cannot: JavaScript callers, `any` values, and code written for another release.
       const isUnknownOutput = typeof field === "string" && !(field in target) && !probedProperty.test(field);
@@ -130,10 +135,14 @@ export function consulOutputs(stack: pulumi.StackReference): ConsulOutputs {
   });
 }
 
-function readOutput(stack: pulumi.StackReference, field: OutputName): pulumi.Output<unknown> {
+function readOutput(
+  stack: pulumi.StackReference,
+  field: OutputName,
+  completeness: Promise<void>,
+): pulumi.Output<unknown> {
   // Not `stack.outputs`: reading the whole map would make every field secret if any one of them is.
   const output = pulumi
-    .all([stack.name, stack.getOutput("outputsVersion"), stack.getOutput(field), checkComplete(stack)])
+    .all([stack.name, stack.getOutput("outputsVersion"), stack.getOutput(field), completeness])
     .apply(([stackName, version, value]: [string, unknown, unknown, unknown]) => {
       checkVersion(stack, stackName, version);
       checkValue(stack, stackName, field, value);
