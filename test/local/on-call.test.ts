@@ -46,9 +46,9 @@ describe("docs/operations/on-call.md", function () {
     return (await fetch(url, { method, headers, body: body === undefined ? null : JSON.stringify(body) })).status;
   }
 
-  function expectPassing(ids: readonly string[]): Promise<void> {
+  function expectPassing(ids: readonly string[], service = "orders"): Promise<void> {
     return eventually("other instances pass", async () => {
-      const entries = await consul.get<{ Service: { ID: string } }[]>("health/service/orders?passing");
+      const entries = await consul.get<{ Service: { ID: string } }[]>(`health/service/${service}?passing`);
       deepEqual(entries.map(({ Service }) => Service.ID).sort(), ids);
     });
   }
@@ -120,6 +120,23 @@ describe("docs/operations/on-call.md", function () {
     match(stdout, / --node agent-2 --as-service orders -- consul maint -disable -service=orders-1`/);
     await run("maint -disable", { INSTANCE_ID: "orders-1" });
     await expectPassing(["orders-1", "orders-2"]);
+  });
+
+  it("does that with the application's token if the service's name has a capital letter", async () => {
+    await consul.put("acl/policy", { Name: "cart", Rules: 'service "cartService" { policy = "write" }' });
+    const token = await consul.createToken("cart", { Policies: [{ Name: "cart" }] });
+    equal(await callAgent("PUT", "agent/service/register", token, { ID: "cart-1", Name: "cartService" }), 200);
+    await expectPassing(["cart-1"], "cartService");
+
+    const placeholders = { INSTANCE_ID: "cart-1", "--as-service orders": "--as-service cartService" };
+    page.startOver();
+    const { stderr } = await run("maint -enable", placeholders, { status: "failure" });
+    match(stderr, /Only lowercase alphanumeric characters/);
+
+    equal(await callAgent("PUT", "agent/service/maintenance/cart-1?enable=true", token), 200);
+    await expectPassing([], "cartService");
+    equal(await callAgent("PUT", "agent/service/maintenance/cart-1?enable=false", token), 200);
+    await expectPassing(["cart-1"], "cartService");
   });
 
   it("gives read access for an hour", async () => {

@@ -36,7 +36,7 @@ export function parseCommandLine(words: readonly string[], { server, node, asSer
   }
   // Its list needs agent:read and service:read, which the tokens of --node lack.
   if (args[0] === "maint" && args.length === 1 && server === undefined) {
-    throw new UsageError(`to list what is in maintenance mode, run \`${formatCommand("status")}\``);
+    throw new UsageError(`to list what is in maintenance mode, run \`${formatCommand("status", "--stack STACK")}\``);
   }
   if (args[0] === "maint" && (server ?? node) === undefined && !args.some((arg) => /^--?h(elp)?$/.test(arg))) {
     throw new UsageError(

@@ -28,7 +28,7 @@ describe("the command line of exec", () => {
 
   it("points to status for the list of maint, which no token of --node may read", () => {
     for (const placement of [{}, { node: "a" }, { node: "a", asService: "orders" }]) {
-      throws(() => parseCommandLine(["consul", "maint"], placement), /run `npm run status`/);
+      throws(() => parseCommandLine(["consul", "maint"], placement), /run `npm run status -- --stack STACK`/);
     }
     deepEqual(parseCommandLine(["consul", "maint"], { server: "a" }).args, ["maint"]);
   });
