@@ -57,7 +57,7 @@ export class TunnelingAgent extends https.Agent {
     options: https.RequestOptions,
     callback: (error: Error | null, socket?: Duplex) => void,
   ): Duplex | null | undefined {
-    const { host, port, secureContext } = options as { host: string; port: number } & tls.ConnectionOptions;
+    const { host, port } = options as { host: string; port: number };
     const target = `${isIPv6(host) ? `[${host}]` : host}:${port}`;
 
     // Go ignores ALL_PROXY, which is where a SOCKS proxy usually is.
@@ -65,7 +65,7 @@ export class TunnelingAgent extends https.Agent {
     if (proxy === undefined || proxy.protocol.startsWith("socks")) return super.createConnection(options);
 
     // The options keep their `host`, against which the certificate is checked.
-    openTunnel(proxy, target, secureContext)
+    openTunnel(proxy, target)
       .then((tunnel) => super.createConnection({ ...options, socket: delayHandshake(tunnel) } as https.RequestOptions))
       .then((socket) => callback(null, socket ?? undefined), callback);
     return undefined;
@@ -82,7 +82,7 @@ function delayHandshake(tunnel: Duplex): Duplex {
 }
 
 /** @param target HOST:PORT */
-function openTunnel(proxy: URL, target: string, secureContext: tls.SecureContext | undefined): Promise<Duplex> {
+function openTunnel(proxy: URL, target: string): Promise<Duplex> {
   const host = stripBrackets(proxy.hostname);
   const credentials = Buffer.from(unescape(`${proxy.username}:${proxy.password}`)).toString("base64");
   const options = {
@@ -94,7 +94,8 @@ function openTunnel(proxy: URL, target: string, secureContext: tls.SecureContext
     headers: { host: target, ...(proxy.username === "" ? {} : { "proxy-authorization": `Basic ${credentials}` }) },
     // The default is the name in the Host header.
     servername: isIP(host) === 0 ? host : "",
-    secureContext,
+    // Also for a client that trusts only its own CA.
+    secureContext: getHttpsAgent().options.secureContext,
     agent: false,
     timeout: connectTimeoutMs,
   };

@@ -62,6 +62,11 @@ describe("TLS to an API server", () => {
     await rejects(api("GET", "/version"), /connected/);
   });
 
+  it("trusts SSL_CERT_FILE for the certificate of a proxy", async () => {
+    const api = await connectToApi(getAccess(getUrl(), { "proxy-url": proxy.tlsUrl }));
+    await rejects(api("GET", "/version"), /connected/);
+  });
+
   it("trusts an intermediate CA in SSL_CERT_FILE, also for other servers", async () => {
     process.env.SSL_CERT_FILE = caFile;
     match(String((await sendRequest({ url: getUrl(), method: "GET", headers: {} })).body), /connected/);
