@@ -91,7 +91,8 @@ describe("a destroy of a protected cluster", function () {
       const before = { urns: await listUrns(), cloud: readResources(project.regionFile) };
       configure(apps);
 
-      for (const flags of ["", "--continue-on-error", "--exclude-protected"]) {
+      const targeted = ["--target '**:DaemonSet::*' --target-dependents", "--target '**' --continue-on-error"];
+      for (const flags of ["", "--continue-on-error", "--exclude-protected", ...targeted]) {
         match(await project.expectFailure(`${project.destroy} --run-program ${flags}`), /is protected/);
         deepEqual({ urns: await listUrns(), cloud: readResources(project.regionFile) }, before, flags);
       }
