@@ -111,3 +111,20 @@ func TestUnknown(t *testing.T) {
 		}
 	}
 }
+
+// After `up --target`, the Consul stack can store an output as unknown.
+func TestBlanked(t *testing.T) {
+	outputs := given(t)
+	unknown := resource.Computed{Element: resource.NewProperty("")}
+
+	want, _ := run(outputs)
+	outputs["consulVersion"] = unknown
+	if made, err := run(outputs); err != nil || !reflect.DeepEqual(made, want) {
+		t.Errorf("with another output unknown: %v, %v", made, err)
+	}
+
+	outputs["apps"] = unknown
+	if made, err := run(outputs); err == nil || len(made) > 0 {
+		t.Errorf("with apps unknown: %v, %v", made, err)
+	}
+}

@@ -7,6 +7,7 @@ import { join } from "path";
 import { parse } from "yaml";
 import { runFixture } from "../../cli/offline/fixtures";
 import { programDir } from "../../cli/project/paths";
+import { unknownValue } from "../../components/pulumi/decrypted-state";
 import {
   controllerFields,
   exampleOutputs,
@@ -130,6 +131,15 @@ describe("an application stack in Python", function () {
     ok(deployment, stderr);
     deepEqual(pickControllerFields(deployment.inputs.spec.template.spec), controllerFields);
     deepEqual(deployment.inputs.spec.template.spec.containers[0]?.env, springAccess.environment);
+  });
+
+  it("deploys its values or nothing if a targeted update has left an output unknown", () => {
+    const [deployment] = run({ ...exampleOutputs, consulVersion: unknownValue }).resources;
+    ok(deployment);
+    assertReachesConsul(deployment.inputs.spec.template);
+
+    const { status, resources } = run({ ...exampleOutputs, apps: unknownValue });
+    deepEqual({ status, resources }, { status: 1, resources: [] });
   });
 
   it("explains the fix if the Consul stack lacks the application or is from an older release", () => {

@@ -15,7 +15,7 @@ describe("the Go example stack", function () {
       encoding: "utf8",
     });
     equal(status, 0, stdout + stderr);
-    for (const test of ["TestEnvironment", "TestController", "TestUnknown"]) {
+    for (const test of ["TestEnvironment", "TestController", "TestUnknown", "TestBlanked"]) {
       match(stdout, new RegExp(`--- PASS: ${test}`));
     }
   });
