@@ -238,6 +238,7 @@ describe("a rollout of server pods", function () {
       node = await dev.kubectl("get", "pod", pending, "-o", "jsonpath={.spec.nodeName}");
       await dev.kubectl("cordon", node);
       await dev.kubectl("delete", "pod", pending);
+      await eventually("the pod has not been recreated", () => dev.kubectl("get", "pod", pending));
       const containers = await dev.listContainerIds("server");
 
       const changes = {

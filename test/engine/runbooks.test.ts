@@ -57,7 +57,6 @@ describe("runbooks, as printed, on local servers", function () {
     await eventually("the agent cannot write", () => prod.api("node-1").put("kv/after-rotation", "x"));
 
     await page.run("consul-alicloud status", { retry: true });
-    page.skip("kubectl", "test/e2e/server-pods.test.ts and test/system/kubectl.test.ts have this step");
     page.assertComplete();
   });
 
@@ -74,7 +73,13 @@ describe("runbooks, as printed, on local servers", function () {
     const page = prod.open("docs/runbooks/clock-skew.md");
 
     // Stack files that `init` wrote up to 0.9.0 set both lifetimes.
-    prod.project.editConfig((config) => (config["consul:certificates"] = { serverDays: 1095, renewDays: 365 }));
+    prod.project.editConfig((config) => {
+      config["consul:certificates"] = {
+        ...(config["consul:certificates"] as object),
+        serverDays: 1095,
+        renewDays: 365,
+      };
+    });
 
     await page.run("date");
     await page.run("serverDays");
