@@ -5,6 +5,7 @@ import { reportStatus } from "../../cli/commands/status/status";
 import { openDeployment } from "../../cli/deployment/deployment";
 import { buildAppRules, buildGrantObjects } from "../../lib/consul/acl/applications";
 import { anonymousAccessor } from "../../lib/consul/acl/objects";
+import { waitUntilHealthy } from "../support/harness/health";
 import { useCluster } from "../support/local/cluster";
 
 // An application without a token registers with its node's agent, during and after a migration. migration.test.ts
@@ -14,6 +15,8 @@ describe("a request without a token", function () {
   this.timeout(300_000);
   const aclCacheSeconds = 3;
   const cluster = useCluster({ config: { "consul:migration": "{}" }, aclCacheSeconds });
+
+  before("wait for autopilot's first report", () => waitUntilHealthy(cluster));
 
   const anonymousApi = () => cluster.api("agent-1", null);
   const register = () => anonymousApi().put("agent/service/register", { Name: "billing", Port: 8081 });
@@ -29,9 +32,9 @@ describe("a request without a token", function () {
     await cluster.waitFor("billing is not in the catalog", async () => deepEqual(await countInstances(), 1));
 
     await cluster.applyAcl();
-    const { ok, toDo, agents } = await queryStatus();
+    const { problems, toDo, agents } = await queryStatus();
     match(toDo.join(), /^services without an ACL token: billing\. Add each to consul:apps/);
-    deepEqual([ok, "abandoned" in agents && agents.abandoned], [true, []]);
+    deepEqual({ problems, abandoned: "abandoned" in agents && agents.abandoned }, { problems: [], abandoned: [] });
 
     // An agent caches a token's permissions, and uses them once more while it refreshes them.
     await sleep((aclCacheSeconds + 1) * 1000);
