@@ -117,7 +117,11 @@ func TestBlanked(t *testing.T) {
 	outputs := given(t)
 	unknown := resource.Computed{Element: resource.NewProperty("")}
 
-	want, _ := run(outputs)
+	want, err := run(outputs)
+	if err != nil {
+		t.Fatal(err)
+	}
+
 	outputs["consulVersion"] = unknown
 	if made, err := run(outputs); err != nil || !reflect.DeepEqual(made, want) {
 		t.Errorf("with another output unknown: %v, %v", made, err)
