@@ -8,6 +8,7 @@ import {
 } from "../../lib/consul/lock/operation-lock";
 import { retryTransient } from "../../lib/consul/api/retry";
 import { formatCommand } from "../../lib/util/hints";
+import { formatStackOptions } from "../deployment/hints";
 import type { Deployment } from "../deployment/deployment";
 import { throwAsUsageError, UsageError } from "../framework/command";
 import { decideOnPlan, PlanOptions } from "../framework/confirm";
@@ -162,10 +163,10 @@ async function takeLock({ operation, interrupted }: Run, lock: OperationLock): P
     if (cause instanceof LockedError) throwAsUsageError(cause);
 
     const { message } = cause as Error;
-    throw new UsageError(
-      `cannot take the lock: ${message}. Nothing was changed. Check \`${formatCommand("status")}\``,
-      { cause },
-    );
+    const commands = operation.clusters.map((cluster) => `\`${formatCommand("status", formatStackOptions(cluster))}\``);
+    throw new UsageError(`cannot take the lock: ${message}. Nothing was changed. Check ${commands.join(" and ")}`, {
+      cause,
+    });
   });
 }
 

@@ -4,6 +4,7 @@ import { isForeignCluster } from "../../lib/snapshots/cluster";
 import { manualRestoreHint } from "../../lib/snapshots/compatibility";
 import { SnapshotSummary, summarizeSnapshot } from "../../lib/snapshots/summary";
 import { formatCommand } from "../../lib/util/hints";
+import { formatStackOptions } from "../deployment/hints";
 import { UsageError } from "../framework/command";
 import { showProgress } from "../framework/output";
 import { SnapshotContext } from "./context";
@@ -22,6 +23,11 @@ export interface Snapshot {
   readonly warnings: readonly string[];
   /** The stored copies. Empty for a file that the user gave. */
   readonly copies: StoredSnapshot["copies"];
+}
+
+/** Without the options, the command would list the snapshots of the selected stack. */
+export function formatListHint(): string {
+  return `\`${formatCommand("snapshot", "list")}\` with the same --stack or --from`;
 }
 
 /** Whether an operand names a file. A file in the working directory wins over an ID, but not over `latest`. */
@@ -99,10 +105,11 @@ async function fetchLatest(context: SnapshotContext, inventory: Inventory): Prom
     return { ...snapshot, warnings: [...inventory.warnings, ...(skipped.length > 0 ? [skipWarning] : [])] };
   }
 
+  const save = formatCommand("snapshot", `save ${formatStackOptions(context)}`);
   const reason =
     skipped.length > 0
       ? `every snapshot is of a cluster without this stack's data. To use one, pass its ID, such as ${skipped[0]}`
-      : `no snapshot found. Pass a file, or take one with \`${formatCommand("snapshot", "save")}\``;
+      : `no snapshot found. Pass a file, or take one with \`${save}\``;
   throw new Error([reason, ...inventory.warnings].join("\n"));
 }
 
@@ -112,7 +119,7 @@ export function findById({ snapshots, warnings }: Inventory, operand: string): S
   const [match, ...others] = exact ? [exact] : snapshots.filter(({ id }) => wanted !== "" && id.startsWith(wanted));
 
   if (match === undefined) {
-    const message = `${operand} is neither a file nor the ID of a snapshot: run \`${formatCommand("snapshot", "list")}\``;
+    const message = `${operand} is neither a file nor the ID of a snapshot: run ${formatListHint()}`;
     throw new UsageError([message, ...warnings].join("\n"));
   }
   if (others.length > 0) {
@@ -139,7 +146,7 @@ export async function downloadSnapshot(workspace: Workspace, { id, taken, copies
       failures.push(describeReadError(`${id} (${copy.location})`, error));
     }
   }
-  throw new Error(`${failures.join("\n")}\nChoose another snapshot from \`${formatCommand("snapshot", "list")}\``);
+  throw new Error(`${failures.join("\n")}\nChoose another snapshot from ${formatListHint()}`);
 }
 
 function describeReadError(name: string, error: unknown): string {

@@ -72,7 +72,10 @@ describe("docs/operations/on-call.md", function () {
 
     ok((await run("snapshot list")).stdout.includes(snapshotId));
     equal((await run("snapshot get", { SNAPSHOT_ID: snapshotId })).stdout, "db-1.example.com");
-    match(await runSnapshot("get", "19990101", "config/orders/db"), /neither a file nor the ID of a snapshot/);
+    match(
+      await runSnapshot("get", "19990101", "config/orders/db"),
+      /neither a file nor the ID of a snapshot: .* the same --stack/,
+    );
   });
 
   it("brings back deleted keys, and keeps later edits", async () => {
@@ -213,6 +216,13 @@ describe("docs/operations/on-call.md", function () {
       match((await runLogs(target, "--node", "agent-9")).stderr, expected);
       match((await runExec(target, ["--node", "agent-9", "consul", "members"])).stderr, expected);
       match((await runLogs(target, "agent-1")).stderr, /For an agent, pass --node NODE/);
+    });
+
+    it("suggests a command on the same stack for a server's --level", async () => {
+      const { stderr } = await runLogs(target, "server-1", "--level", "debug");
+      const [, options = ""] = /run `npm run exec -- (.*) --timeout 30 -- consul monitor/.exec(stderr) ?? [];
+
+      equal(options, "--stack local --server server-1");
     });
 
     it("gives a command the agents' token, which may put the node into maintenance mode", async () => {

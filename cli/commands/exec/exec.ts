@@ -52,7 +52,7 @@ export async function prepareExec(
 ): Promise<Job> {
   const { server, node, asService, timeout } = options;
   const serversDeployment = await openServersDeployment(deployment);
-  const job = { id: randomUUID(), input: await readInput(args, options, stdin), timeoutSeconds: timeout };
+  const job = { id: randomUUID(), input: await readInput(args, options, stdin, deployment), timeoutSeconds: timeout };
 
   if (node === undefined) {
     const { servers } = serversDeployment;

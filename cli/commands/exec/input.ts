@@ -2,6 +2,7 @@ import { readFileSync, statSync } from "fs";
 import { isAbsolute, normalize, sep } from "path";
 import type { Readable } from "stream";
 import { formatCommand } from "../../../lib/util/hints";
+import { formatStackOptions, StackIdentity } from "../../deployment/hints";
 import { showProgress } from "../../framework/output";
 import { findFileReferences, readsStandardInput } from "./arguments";
 
@@ -23,19 +24,24 @@ const maxInputBytes = 64 << 20;
 const slowInputMs = 3000;
 
 /** @throws if a file cannot be copied, or the input is too large */
-export async function readInput(args: readonly string[], options: InputOptions, stdin: Readable): Promise<Input> {
-  checkSnapshotPath(args);
+export async function readInput(
+  args: readonly string[],
+  options: InputOptions,
+  stdin: Readable,
+  stack: StackIdentity,
+): Promise<Input> {
+  checkSnapshotPath(args, stack);
 
   // An @ argument that names no local file may be plain text, or a file on the server.
   const paths = new Set([...findFileReferences(args).filter(isFile), ...(options.file ?? [])].map(normalize));
   paths.forEach(checkLocalFile);
 
   const fileBytes = [...paths].reduce((sum, path) => sum + statSync(path).size, 0);
-  checkSize(fileBytes);
+  checkSize(fileBytes, stack);
 
   const files = new Map([...paths].map((path) => [path, readFileSync(path)]));
   const forwardsStdin = options.stdin === true || readsStandardInput(args);
-  return { files, stdin: forwardsStdin ? await readToEnd(stdin, fileBytes) : Buffer.alloc(0) };
+  return { files, stdin: forwardsStdin ? await readToEnd(stdin, fileBytes, stack) : Buffer.alloc(0) };
 }
 
 export function isBelowCurrentDirectory(path: string): boolean {
@@ -61,24 +67,22 @@ function checkLocalFile(path: string): void {
 }
 
 /** Consul would report a saved snapshot, but it would stay on the server, with all its secrets. */
-function checkSnapshotPath(args: readonly string[]): void {
+function checkSnapshotPath(args: readonly string[], stack: StackIdentity): void {
   const path = args.at(-1) ?? "";
   if (args[0] !== "snapshot" || args[1] !== "save" || isBelowCurrentDirectory(path)) return;
 
-  throw new Error(
-    `${path} would be a file on the server. Use a relative path, or run: ${formatCommand("snapshot", `save ${path}`)}`,
-  );
+  const save = formatCommand("snapshot", `save ${path} ${formatStackOptions(stack)}`);
+  throw new Error(`${path} would be a file on the server. Use a relative path, or run: ${save}`);
 }
 
-function checkSize(bytes: number): void {
+function checkSize(bytes: number, stack: StackIdentity): void {
   if (bytes <= maxInputBytes) return;
 
-  throw new Error(
-    `the input is larger than ${maxInputBytes >> 20} MiB. Split it, or for a snapshot run: ${formatCommand("snapshot", "restore FILE")}`,
-  );
+  const restore = formatCommand("snapshot", `restore FILE ${formatStackOptions(stack)}`);
+  throw new Error(`the input is larger than ${maxInputBytes >> 20} MiB. Split it, or for a snapshot run: ${restore}`);
 }
 
-async function readToEnd(stream: Readable, otherBytes: number): Promise<Buffer> {
+async function readToEnd(stream: Readable, otherBytes: number, stack: StackIdentity): Promise<Buffer> {
   const notice = setTimeout(() => showProgress("exec: waiting for the end of standard input"), slowInputMs);
   const chunks: Buffer[] = [];
   let bytes = otherBytes;
@@ -86,7 +90,7 @@ async function readToEnd(stream: Readable, otherBytes: number): Promise<Buffer> 
   try {
     for await (const chunk of stream as AsyncIterable<Buffer>) {
       bytes += chunk.length;
-      checkSize(bytes);
+      checkSize(bytes, stack);
       chunks.push(chunk);
     }
   } finally {

@@ -28,13 +28,15 @@ const examples = formatExamples(
 );
 
 /** @returns the name of the server or the node */
-function parseTarget(server: string | undefined, { node, level, duration }: LogsOptions): string {
+function parseTarget(server: string | undefined, options: LogsOptions & { readonly stack?: string }): string {
+  const { stack, node, level, duration } = options;
   if (duration !== undefined && level === undefined) throw new UsageError("--duration applies only with --level");
   if (node !== undefined) return node;
 
   if (server === undefined) throw new UsageError("name a server, or pass --node NODE for an agent");
   if (level !== undefined) {
-    const monitor = formatCommand("exec", `--server ${server} --timeout 30 -- consul monitor -log-level ${level}`);
+    const target = stack === undefined ? `--server ${server}` : `--stack ${stack} --server ${server}`;
+    const monitor = formatCommand("exec", `${target} --timeout 30 -- consul monitor -log-level ${level}`);
     throw new UsageError(`--level applies only with --node. For a server, run \`${monitor}\``);
   }
   return server;

@@ -6,6 +6,7 @@
 
 import { formatCommand } from "../../../lib/util/hints";
 import type { Host } from "../../../lib/transport/transport";
+import { formatStackOptions, StackIdentity } from "../../deployment/hints";
 import { crashLoopStatuses } from "../../deployment/servers/pod-hold";
 import { comparePositions, ServerReport } from "./report";
 
@@ -87,16 +88,16 @@ function isMoreRecent({ report: a }: Server, { report: b }: Server): boolean {
   return a?.lastEntry !== undefined && b?.lastEntry !== undefined && comparePositions(a.lastEntry, b.lastEntry) > 0;
 }
 
-export function assess(servers: readonly Server[]): Assessment {
+export function assess(servers: readonly Server[], stack: StackIdentity): Assessment {
   const leaders = listLeaders(servers);
   if (leaders.length === 1 && servers.some(({ report }) => report?.isPending)) return { action: "finish" };
   if (leaders.length > 0 && !givesUpOtherSide(servers)) {
-    return { action: "refuse", reasons: [describeLeaders(leaders)] };
+    return { action: "refuse", reasons: [describeLeaders(leaders, stack)] };
   }
 
   // Each check assumes that those before it have passed.
   for (const check of [checkMajority, checkOthersAreGone, checkSurvivors]) {
-    const reasons = check(servers);
+    const reasons = check(servers, stack);
     if (reasons.length > 0) return { action: "refuse", reasons: [...reasons, ...warnAboutPeersFiles(servers)] };
   }
   return { action: "recover" };
@@ -120,9 +121,10 @@ function listLeaders(servers: readonly Observation[]): string[] {
   return [...addresses].map((address) => servers.find(({ report }) => report?.address === address)?.name ?? address);
 }
 
-function describeLeaders(leaders: readonly string[]): string {
+function describeLeaders(leaders: readonly string[], stack: StackIdentity): string {
+  const status = formatCommand("status", formatStackOptions(stack));
   return leaders.length === 1
-    ? `${leaders.join()} is the leader, so quorum is not lost. \`${formatCommand("status")}\` shows what else needs repair`
+    ? `${leaders.join()} is the leader, so quorum is not lost. \`${status}\` shows what else needs repair`
     : `the servers report different leaders: ${leaders.join(", ")}. If this persists, the cluster has a split brain: ` +
         "pass --lost for each server that returned after an earlier recovery";
 }
@@ -170,12 +172,11 @@ function suggestStart({ status, restartCommand, recreatedAutomatically }: Host):
   return "Try to bring it back first";
 }
 
-function checkSurvivors(servers: readonly Server[]): string[] {
+function checkSurvivors(servers: readonly Server[], stack: StackIdentity): string[] {
   const survivors = withRole(servers, "survivor");
   if (survivors.length === 0) {
-    return [
-      `no server has Raft data. Recreate the servers, then run \`${formatCommand("snapshot", "restore latest")}\``,
-    ];
+    const restore = formatCommand("snapshot", `restore latest ${formatStackOptions(stack)}`);
+    return [`no server has Raft data. Recreate the servers, then run \`${restore}\``];
   }
   if (survivors.length > maxSurvivors) {
     return [`at most ${maxSurvivors} survivors can take part. Pass --lost for those with the oldest logs`];

@@ -35,7 +35,7 @@ export async function planRecovery(selected: Deployment, lost: readonly string[]
   const misspelled = lost.find((name) => !inspected.some((server) => server.name === name));
   if (misspelled !== undefined) throw createUnknownServerError(deployment.servers, misspelled);
 
-  const assessment = assess(inspected);
+  const assessment = assess(inspected, deployment);
   if (assessment.action === "refuse") throw createRefusal(deployment, assessment.reasons);
   if (deployment.settings.migration !== undefined) {
     throw createRefusal(deployment, [
@@ -55,7 +55,7 @@ export async function planRecovery(selected: Deployment, lost: readonly string[]
 
   // These are slow, so they wait until nothing else is a reason to refuse.
   const [servers, snapshots] = await Promise.all([readLogs(deployment, inspected), findNewestSnapshot(deployment)]);
-  const reassessment = assess(servers);
+  const reassessment = assess(servers, deployment);
   if (reassessment.action === "refuse") {
     throw createRefusal(deployment, [...reassessment.reasons, ...describeSnapshots(deployment, servers, snapshots)]);
   }

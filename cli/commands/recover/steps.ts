@@ -4,6 +4,7 @@ import { formatCommand } from "../../../lib/util/hints";
 import { retry } from "../../../lib/util/poll";
 import { formatCompactTimestamp } from "../../../lib/util/timestamp";
 import { findHost, Host, runOnAnyHost } from "../../../lib/transport/transport";
+import { formatStackOptions } from "../../deployment/hints";
 import type { Credentials } from "../../deployment/credentials";
 import type { Deployment } from "../../deployment/deployment";
 import { showProgress } from "../../framework/output";
@@ -163,14 +164,15 @@ async function assertUnchanged(
   lost: readonly string[],
 ): Promise<void> {
   const current = assignRoles(await inspectServers(deployment), lost);
-  if (assess(current).action !== "recover" || summarizeRoles(current) !== summarizeRoles(planned)) {
+  if (assess(current, deployment).action !== "recover" || summarizeRoles(current) !== summarizeRoles(planned)) {
     throw new Error("the state of the servers has changed since the plan was shown. Nothing was changed.");
   }
 }
 
 function waitForLeader(deployment: Deployment, servers: readonly Server[], signal: AbortSignal): Promise<void> {
   const verify = (): Promise<void> => forEachServer(servers, (name) => runFinishScript(deployment, name, "verify"));
-  const hint = `Read its log with \`${formatCommand("logs")}\`. If its data is corrupt, add --lost and its name`;
+  const logs = formatCommand("logs", `SERVER ${formatStackOptions(deployment)}`);
+  const hint = `Read its log with \`${logs}\`. If its data is corrupt, add --lost and its name`;
 
   return retryWithProgress(
     verify,

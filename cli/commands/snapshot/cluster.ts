@@ -3,6 +3,7 @@ import { LiveCluster, readCluster, ReadClusterOptions } from "../../../lib/snaps
 import { retryTransient } from "../../../lib/consul/api/retry";
 import { formatCommand } from "../../../lib/util/hints";
 import { Host } from "../../../lib/transport/transport";
+import { formatStackOptions } from "../../deployment/hints";
 import type { Deployment } from "../../deployment/deployment";
 
 export interface LeaderCluster extends LiveCluster {
@@ -13,20 +14,23 @@ export class NoLeaderError extends Error {}
 
 /** Waits for a leader that has finished initializing, including its CA. */
 export async function waitForCluster(
-  { servers, settings }: Deployment,
+  deployment: Deployment,
   { waitSeconds = 60, signal }: Partial<Pick<ReadClusterOptions, "waitSeconds" | "signal">> = {},
 ): Promise<LeaderCluster> {
+  const { servers, settings } = deployment;
+  const status = formatCommand("status", formatStackOptions(deployment));
+
   // An error here is not about the leader: the credentials are invalid, or the local cluster is not running.
   await servers.list();
 
   const options = { waitSeconds, signal, avoid: settings.gate.skip };
   const { leader, ...cluster } = await readCluster(servers, options).catch((cause: unknown) => {
     signal?.throwIfAborted();
-    const hint = `Repair the cluster first: run \`${formatCommand("status")}\``;
+    const hint = `Repair the cluster first: run \`${status}\``;
     throw new NoLeaderError(`cannot reach the leader: ${(cause as Error).message}. ${hint}`, { cause });
   });
   if (leader === undefined) {
-    throw new Error(`the leader is not a running server of this stack: run \`${formatCommand("status")}\``);
+    throw new Error(`the leader is not a running server of this stack: run \`${status}\``);
   }
 
   return { ...cluster, leader };

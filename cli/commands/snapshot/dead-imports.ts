@@ -3,7 +3,7 @@
 import { retryTransient } from "../../../lib/consul/api/retry";
 import { DeadImport, findDeadImports, removeDeadImport } from "../../../lib/restore/peer-imports";
 import { formatCommand } from "../../../lib/util/hints";
-import { formatReference } from "../../deployment/hints";
+import { formatReference, formatStackOptions } from "../../deployment/hints";
 import { showProgress } from "../../framework/output";
 import { SnapshotContext } from "../../snapshots/context";
 import { Snapshot } from "../../snapshots/select";
@@ -42,7 +42,7 @@ export async function removeDeadImports(
       signal.throwIfAborted();
       throw new Error(
         `the data was written, but the instances imported from ${dead.peer} may still be served: ${(cause as Error).message}. ` +
-          `Check \`${formatCommand("status")}\`, then run this command again to finish`,
+          `Check \`${formatCommand("status", formatStackOptions(context))}\`, then run this command again to finish`,
         { cause },
       );
     });

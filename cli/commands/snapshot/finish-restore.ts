@@ -3,7 +3,7 @@ import { isForeignCluster, pendingRestoreKey } from "../../../lib/snapshots/clus
 import { formatCommand, formatDocsPath } from "../../../lib/util/hints";
 import { Pending, poll } from "../../../lib/util/poll";
 import { CommandResult } from "../../../lib/transport/transport";
-import { formatReference } from "../../deployment/hints";
+import { formatReference, formatStackOptions } from "../../deployment/hints";
 import { showProgress } from "../../framework/output";
 import { abandonOnAbort } from "../../framework/signals";
 import { SnapshotContext } from "../../snapshots/context";
@@ -109,7 +109,7 @@ function waitForServers(
     onTimeout: ({ reason: servers }) => {
       throw new Error(
         `the snapshot was restored, but has not reached ${servers}. ` +
-          `Check \`${formatCommand("status")}\`, then run this command again to finish`,
+          `Check \`${formatCommand("status", formatStackOptions(context))}\`, then run this command again to finish`,
       );
     },
   });

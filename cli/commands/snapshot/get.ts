@@ -3,9 +3,8 @@
 import { isUtf8 } from "buffer";
 import { KeyEntry, readKeys } from "../../../lib/snapshots/keys";
 import { escapeControlCharacters } from "../../../lib/util/escape";
-import { formatCommand } from "../../../lib/util/hints";
 import { showProgress } from "../../framework/output";
-import { Snapshot } from "../../snapshots/select";
+import { formatListHint, Snapshot } from "../../snapshots/select";
 import { SnapshotResult } from "./result";
 
 interface GetOptions {
@@ -67,7 +66,7 @@ function reportValue({ id, taken, warnings }: Snapshot, entry: KeyEntry, { json 
 function createMissingKeyError({ id }: Snapshot, key: string): Error {
   const hint = key.startsWith("/")
     ? "Omit the leading slash"
-    : `List a shorter prefix with --keys, or choose another snapshot from \`${formatCommand("snapshot", "list")}\``;
+    : `List a shorter prefix with --keys, or choose another snapshot from ${formatListHint()}`;
   return new Error(`${id} has no key that is or starts with ${JSON.stringify(key)}. ${hint}`);
 }
 

@@ -5,6 +5,7 @@ import { rename, rm } from "fs/promises";
 import { SnapshotSummary, summarizeSnapshot } from "../../../lib/snapshots/summary";
 import { formatCommand } from "../../../lib/util/hints";
 import { Host } from "../../../lib/transport/transport";
+import { formatStackOptions } from "../../deployment/hints";
 import { SnapshotContext } from "../../snapshots/context";
 import { formatBytes, formatCount } from "../../snapshots/format";
 import { downloadFile, reserveWorkDir } from "../../snapshots/transfer";
@@ -62,7 +63,7 @@ async function saveMostRecent(context: SnapshotContext, file: string, failures: 
 
   const hint =
     "A server that has restarted without quorum may have applied nothing yet. " +
-    `\`${formatCommand("recover")}\` backs up its Raft data before it changes anything`;
+    `\`${formatCommand("recover", formatStackOptions(context))}\` backs up its Raft data before it changes anything`;
   throw new Error(["no running server returned a snapshot", ...failures, hint].join("\n"));
 }
 

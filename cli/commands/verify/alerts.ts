@@ -4,12 +4,15 @@ import { runOnHost, Transport } from "../../../lib/transport/transport";
 import { explain } from "./context";
 import { fail, HopCheck, pass } from "./report";
 
-/** Sends a test message from one server. It is never retried, because a message that times out may still arrive. */
-export async function checkAlerts(servers: Transport): Promise<HopCheck> {
+/**
+ * Sends a test message from one server. It is never retried, because a message that times out may still arrive.
+ * @param stack as a suggested command must name it
+ */
+export async function checkAlerts(servers: Transport, stack: string): Promise<HopCheck> {
   try {
     return await sendFromServer(servers);
   } catch (error) {
-    const fix = `Check the servers with \`${formatCommand("status")}\``;
+    const fix = `Check the servers with \`${formatCommand("status", stack)}\``;
     return fail("alerts", `cannot send a test message: ${explain(error)}`, fix);
   }
 }

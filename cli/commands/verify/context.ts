@@ -8,8 +8,7 @@ import { HopCheck } from "./report";
 
 /** A deployment, and the connections to it. */
 export interface Cluster {
-  /** The stack that manages the agents. */
-  /** As a suggested command must name it. */
+  /** The stack that manages the agents, as a suggested command must name it. */
   readonly stack: string;
   readonly component: string | undefined;
   readonly settings: PlainSettings;

@@ -2,6 +2,7 @@ import { formatDocsPath } from "../../../lib/util/hints";
 import { hasStatus } from "../../../lib/kubernetes/api";
 import { getNameOfStack } from "../../../lib/util/stack-reference";
 import type { Deployment } from "../../deployment/deployment";
+import { formatReference } from "../../deployment/hints";
 import type { Report } from "../../report/define-report";
 import { hasFailure } from "../../report/finding";
 import type { Progress } from "../../tools/progress";
@@ -71,10 +72,11 @@ export async function verify(cluster: Cluster, options: VerifyOptions): Promise<
 }
 
 /** For servers without agents in Kubernetes, where no other hop can be tested. */
-export async function verifyAlertsOnly({ name, component, settings, servers }: Deployment): Promise<Report> {
+export async function verifyAlertsOnly(deployment: Deployment): Promise<Report> {
+  const { name, component, settings, servers } = deployment;
   const checks = [
     warn("agents", "this project has no agents in Kubernetes for these servers", "Run this command on the agent stack"),
-    await checkAlerts(servers),
+    await checkAlerts(servers, formatReference(deployment)),
   ];
   const subject = { stack: name, component, datacenter: settings.datacenter };
   return toReport(subject, completeChecks(checks, "needs agents in Kubernetes"));
@@ -95,7 +97,7 @@ async function runChecks(context: Context, { nodes, progress }: VerifyOptions): 
   if (!hasFailure(network.checks) && !context.signal.aborted) checks.push(...(await checkApplications(context)));
   if (context.alertSenders && !context.signal.aborted) {
     progress("sending a test alert", true);
-    checks.push(await checkAlerts(context.alertSenders));
+    checks.push(await checkAlerts(context.alertSenders, context.stack));
   }
 
   try {

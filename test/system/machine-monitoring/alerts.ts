@@ -47,11 +47,11 @@ export function defineAlertTests(servers: BootedServers, receiver: WebhookReceiv
   });
 
   it("sends a test message for `verify`, and gives up on a receiver that hangs", async () => {
-    equal((await checkAlerts(transport)).message, "the webhook accepted a test message from consul-1");
+    equal((await checkAlerts(transport, "prod")).message, "the webhook accepted a test message from consul-1");
     await expectMessages(/TEST/);
 
     receiver.failure = "hang";
-    match((await checkAlerts(transport)).message, /^consul-1 cannot send the message: curl: \(28\)/);
+    match((await checkAlerts(transport, "prod")).message, /^consul-1 cannot send the message: curl: \(28\)/);
     receiver.failure = undefined;
   });
 
@@ -100,7 +100,7 @@ export function defineAlertTests(servers: BootedServers, receiver: WebhookReceiv
     const listRemains = "systemctl list-units --no-legend 'consul-alerts*'; find /usr/local/lib/consul -name 'alerts*'";
     deepEqual(await servers.runOnAll(listRemains), ["", "", ""]);
     deepEqual(await servers.runOnAll("systemctl show -P MainPID consul"), pids);
-    equal((await checkAlerts(transport)).fix, "Run `pulumi up`");
+    equal((await checkAlerts(transport, "prod")).fix, "Run `pulumi up`");
     deepEqual(receiver.messages, []);
 
     // `status` reads the last run's state for two more minutes, in which the outage above may still count as flapping.

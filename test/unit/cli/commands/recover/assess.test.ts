@@ -25,13 +25,14 @@ function down(n: number, status: string, changes: Partial<Observation> = {}): Ob
 
 const gone = (n: number): Observation => down(n, "missing");
 const storage = "disk d-2";
+const stack = { name: "prod", directory: undefined };
 
 function getAction(servers: readonly Observation[], lost: readonly string[] = []): string {
-  return assess(assignRoles(servers, lost)).action;
+  return assess(assignRoles(servers, lost), stack).action;
 }
 
 function getReasons(servers: readonly Observation[], lost: readonly string[] = []): string {
-  const assessment = assess(assignRoles(servers, lost));
+  const assessment = assess(assignRoles(servers, lost), stack);
   ok(assessment.action === "refuse", `it would ${assessment.action}`);
   return assessment.reasons.join("\n");
 }
@@ -47,7 +48,7 @@ describe("recover: the decision to force quorum", () => {
     const empty = (n: number) => running(n, { raft: { leader: "", peers: [] } });
 
     equal(getAction([running(1), empty(2), empty(3)]), "recover");
-    match(getReasons([empty(1), empty(2), gone(3)]), /no server has Raft data.*restore latest/);
+    match(getReasons([empty(1), empty(2), gone(3)]), /no server has Raft data.*restore latest --stack prod`/);
   });
 
   it("refuses while any server sees a leader, even one that is declared lost", () => {
