@@ -58,14 +58,19 @@ function describeEntry({ node, instance, reason }: MaintenanceEntry, isServer: b
   const host = `${isServer ? "server" : "node"} ${node}`;
   const subject = instance ? `instance ${instance.id} of ${instance.service}, on ${host},` : host;
 
+  const disable = ["consul", "maint", "-disable", ...(instance ? [`-service=${instance.id}`] : [])];
   const words = [
     ...[isServer ? "--server" : "--node", node],
     ...(instance && !isServer ? ["--as-service", instance.service] : []),
-    ...["--", "consul", "maint", "-disable"],
-    ...(instance ? [`-service=${instance.id}`] : []),
+    ...["--", ...disable],
   ];
   const command = formatCommand("exec", `${formatStackOptions(stack)} ${words.map(quoteIfNeeded).join(" ")}`);
-  return `${subject} is in maintenance mode (${JSON.stringify(reason)}). To end that, run \`${command}\``;
+  const toDo = `${subject} is in maintenance mode (${JSON.stringify(reason)}). To end that, run \`${command}\``;
+
+  // `exec --node` does not reach a VM, and the check does not say where its agent runs.
+  return isServer
+    ? toDo
+    : `${toDo}. If the node is a VM, run \`${disable.map(quoteIfNeeded).join(" ")}\` there instead`;
 }
 
 /** Whoever registers a service chooses its name and ID. */

@@ -13,12 +13,25 @@ describe("maintenance mode in status", () => {
     ]);
 
     deepEqual(
-      toDos.map((toDo) => /--stack prod (.*)`$/.exec(toDo)?.[1]),
+      toDos.map((toDo) => /--stack prod (.*?)`/.exec(toDo)?.[1]),
       [
         "--server consul-1 -- consul maint -disable",
         "--node node-1 -- consul maint -disable",
         "--node node-1 --as-service orders -- consul maint -disable '-service=a $(b)'",
       ],
+    );
+  });
+
+  it("has another command for a VM, which exec does not reach", () => {
+    const toDos = list([
+      { node: "consul-1", reason: "" },
+      { node: "vm-1", reason: "" },
+      { node: "vm-1", instance: { service: "orders", id: "a $(b)" }, reason: "" },
+    ]);
+
+    deepEqual(
+      toDos.map((toDo) => /is a VM, run `(.*)` there/.exec(toDo)?.[1]),
+      [undefined, "consul maint -disable", "consul maint -disable '-service=a $(b)'"],
     );
   });
 
