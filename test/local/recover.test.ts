@@ -10,9 +10,7 @@ import { useCleanups } from "../support/runner/cleanup";
 import { eventually } from "../support/harness/health";
 import { listGossipKeys } from "../support/harness/trust";
 import { summarizeSnapshot } from "../../lib/snapshots/summary";
-import { reservePrefix } from "../support/local/addresses";
-import { LocalProject, readStackFileAt, startCli, superviseProject } from "../support/local/local-project";
-import { Project } from "../support/engine/project";
+import { LocalProject, startCli, startLocalProject } from "../support/local/local-project";
 
 // One incident from start to end. The tests share a cluster and depend on their order.
 
@@ -41,12 +39,10 @@ describe("recover and status, with a stale survivor and servers that return", fu
   before(async () => {
     // Consul's default, as on ECS. A local server takes a Raft snapshot within a minute, and if the survivor has one, it
     // overwrites the data of the servers that return.
-    const project = new Project("local");
     const extraConfig = "    extraConfig: { raft_snapshot_threshold: 16384 }\n";
-    const stackFile = readStackFileAt(project, reservePrefix()).replace("  consul:servers:\n", `$&${extraConfig}`);
-    writeFileSync(project.stackFile, stackFile);
+    const editStackFile = (text: string) => text.replace("  consul:servers:\n", `$&${extraConfig}`);
 
-    local = await superviseProject(project, "local");
+    local = await startLocalProject({ editStackFile });
     defer(() => local.stop());
     supervisor = connectToSupervisor(getPath(), () => undefined);
   });

@@ -83,9 +83,10 @@ export function readStackFileAt({ stackFile }: Project, prefix: string, { agents
     .replace(/^.*agent-(\d).*\n/gm, (line, index: string) => (Number(index) <= agents ? line : ""));
 }
 
-export function startLocalProject({ agents = 3 } = {}): Promise<LocalProject> {
+/** @param editStackFile changes the text of the stack file before the cluster starts */
+export function startLocalProject({ agents = 3, editStackFile = (text: string) => text } = {}): Promise<LocalProject> {
   const project = new Project("local");
-  writeFileSync(project.stackFile, readStackFileAt(project, reservePrefix(), { agents }));
+  writeFileSync(project.stackFile, editStackFile(readStackFileAt(project, reservePrefix(), { agents })));
 
   return superviseProject(project, "local");
 }
