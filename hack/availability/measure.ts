@@ -27,7 +27,7 @@ const deployments: Readonly<Record<DeploymentKey, (site: Site) => Promise<Deploy
   baseline: deployBaseline,
 };
 
-/** A request that takes longer counts as failed. */
+/** A lookup or a call that takes longer counts as failed. */
 const timeoutSeconds = 5;
 
 /**

@@ -13,11 +13,14 @@ const periodMs = 500;
 const forgetAfterMs = 120_000;
 /** For an address that lookups no longer return. One that never responds delays the recording of every round. */
 const unlistedTimeoutMs = Math.min(timeoutMs, 5000);
+/** Spring on WebFlux waits this long for its configuration. The cache may hold a stored folder for 6 s. */
+const configTimeoutMs = Math.max(timeoutMs, 10_000);
 const startPauseMs = 1500;
 /** No caller waits for a start or a background request. */
 const patientTimeoutMs = 60_000;
 
 const consul = new SpringClient(CONSUL_HTTP_ADDR, CONSUL_HTTP_TOKEN, timeoutMs);
+const configReader = new SpringClient(CONSUL_HTTP_ADDR, CONSUL_HTTP_TOKEN, configTimeoutMs);
 const background = new SpringClient(CONSUL_HTTP_ADDR, CONSUL_HTTP_TOKEN, patientTimeoutMs);
 
 /** When each address last appeared in a lookup. */
@@ -91,7 +94,7 @@ async function runRound() {
     toOutcome(lookUpDns()),
     toOutcome(entries.then(listPassing)),
     toOutcome(entries.then(call)),
-    toOutcome(consul.readConfig()),
+    toOutcome(configReader.readConfig()),
     time >= nextStartTime ? toOutcome(start()) : undefined,
   ]);
   return { time, instances, dns, http, call: called, kv, start: started, backgroundErrors: errors };
