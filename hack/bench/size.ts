@@ -25,9 +25,9 @@ const maxPreviewSeconds = 100;
 const node = "node --require ./lib/typescript-loader.js";
 
 const method = `The stack is that of \`init\`, with ten Spring applications in each namespace. For \`preview\`, they have no \
-preset, because the ACL objects of 1,000 would pass [the limit](../../docs/operations/sizing.md#stack-size). \`up\` runs the real \
-engine with fake providers and a file backend. Single runs; CPU time includes child processes, and the audit's includes Consul. \
-A dash is a preview that was stopped after ${maxPreviewSeconds} CPU seconds, or an audit that gave up.`;
+preset. \`up\` runs the real engine with fake providers and a file backend. Single runs; CPU time includes child \
+processes, and the audit's includes Consul. A dash is a preview that was stopped after ${maxPreviewSeconds} CPU seconds, or an \
+audit that gave up.`;
 
 /** The values at a small size and at ten times that size. */
 interface Row {
