@@ -3,6 +3,7 @@
 import * as pulumi from "@pulumi/pulumi";
 import { buildGrantObjects } from "../../lib/consul/acl/applications";
 import { buildAgentRules } from "../../lib/consul/acl/objects";
+import { getAgentsAccessName } from "../../lib/state/resource-names";
 import type { Settings } from "../../settings";
 import { createsAgentToken } from "../../settings/blocks/existing-servers";
 import type { ClusterAccess } from "../kubernetes/cluster/cluster";
@@ -33,7 +34,7 @@ export function createAgentToken(
   // The previous token stays valid, because agents use it until the rollout reaches them.
   if (agentGeneration > 1) validTokens.push(createToken(agentGeneration - 1));
 
-  const name = `${scope.name}-agents-access`;
+  const name = getAgentsAccessName(scope.name);
   const owner = recordAgentsOwner(context, name);
   const rules = buildAgentRules([], agentsWriteServices);
   const objects = pulumi

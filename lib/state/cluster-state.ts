@@ -2,6 +2,7 @@
 
 import { parseUrn } from "../util/urn";
 import {
+  getAgentsAccessName,
   getClusterIdResourceName,
   getEcsResourceNames,
   getProviderName,
@@ -37,6 +38,8 @@ export interface ClusterState {
   readonly resources: readonly StoredResource[];
   /** What a failed update has replaced, but not deleted. Undefined if the state could not be exported. */
   readonly replaced: readonly StoredResource[] | undefined;
+  /** What applies the agents' token to existing servers. Not in `resources`, because that token has another owner. */
+  readonly agentsAccess?: readonly StoredResource[];
   /** Of its ECS instances, including replaced ones. */
   readonly instanceIds: readonly string[];
   /** Whether its servers have ever formed a cluster. */
@@ -79,10 +82,15 @@ export function selectClusterState(stack: readonly StoredResource[], name: strin
     (resource) => componentPaths.has(getParentPath(resource)) && isAppConfigMapOf(resource, name),
   );
 
+  const agentsAccess = stack.find(
+    (resource) => hasKind(resource, "AccessTokens") && getName(resource) === getAgentsAccessName(name),
+  );
+
   return {
     name,
     resources: [...own, ...configMaps].filter((resource) => !resource.delete),
     replaced: own.filter((resource) => resource.delete),
+    agentsAccess: agentsAccess ? stack.filter(({ parent }) => parent === agentsAccess.urn) : [],
     instanceIds: listInstanceIds(own),
     hasClusterId: stack.some((resource) => getName(resource) === getClusterIdResourceName(name)),
   };

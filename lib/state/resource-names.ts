@@ -36,6 +36,11 @@ export function getAccessName(cluster = defaultClusterName): string {
   return `${cluster}-access`;
 }
 
+/** The component that creates the agents' token on existing servers. */
+export function getAgentsAccessName(cluster: string): string {
+  return `${cluster}-agents-access`;
+}
+
 /** The Stash that records the stack ID in the labels of a component's ACL objects. @param access the component's name */
 export function getOwnerRecordName(access: string): string {
   return `${access}-owner`;

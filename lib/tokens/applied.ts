@@ -20,9 +20,10 @@ export function listUnappliedHolders(
   grantsName: string,
   accessorIds: ReadonlyMap<string, string>,
 ): string[] {
-  const stored = listStored(state, "Grants").find((resource) => getName(resource) === grantsName);
+  const all = { ...state, resources: [...state.resources, ...(state.agentsAccess ?? [])] };
+  const stored = listStored(all, "Grants").find((resource) => getName(resource) === grantsName);
   // Releases up to 0.10.0 applied tokens with a Job, which does not record them.
-  const isNew = stored === undefined && listStored(state, "Job").length === 0;
+  const isNew = stored === undefined && listStored(all, "Job").length === 0;
   const applied = isNew ? [] : stored?.inputs?.grants;
   if (!Array.isArray(applied)) return [];
 
