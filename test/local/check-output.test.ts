@@ -59,7 +59,12 @@ async function assertWatchesWork(cluster: TestCluster, nodes: readonly string[])
   const ids = await registerInstances(cluster);
 
   for (const node of nodes) {
-    for (const query of ["index=1&wait=1s", "cached"]) deepEqual(await lookUp(cluster, node, query), ids, node);
+    for (const query of ["index=1&wait=1s", "cached"]) {
+      // The node may read from a follower that lags.
+      await cluster.waitFor(`${node} lacks an instance with ?${query}`, async () =>
+        deepEqual(await lookUp(cluster, node, query), ids),
+      );
+    }
   }
   doesNotMatch(JSON.stringify(await cluster.api("agent-1").get("health/checks/web")), /private|正常/);
 }

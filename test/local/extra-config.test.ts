@@ -13,7 +13,6 @@ import { buildValidationJob } from "../../lib/update/agents/validation-job";
 import { ports } from "../../lib/consul/config/node-config";
 import { oldestReleaseKeys } from "../../lib/consul/config/keys";
 import { omitUnsupportedKeys } from "../../lib/consul/config/versioned-keys";
-import { recommendedVersion } from "../../lib/consul/versions/releases";
 import { stableJson } from "../../lib/util/stable-json";
 import { reservePrefix } from "../support/local/addresses";
 import { queryDns } from "../support/local/dns-client";
@@ -185,7 +184,7 @@ describe("extraConfig on a real cluster", function () {
 
   it("keeps its limits beside the workaround for idle RPC streams, with which a server starts", async () => {
     const extraConfig = { limits: { rpc_max_burst: 2000 } };
-    await cluster.update({ "consul:version": recommendedVersion, ...config("consul:servers", extraConfig) });
+    await cluster.update({ "consul:version": "2.0.4", ...config("consul:servers", extraConfig) });
 
     // The tested binary may be older than the version that the configuration is for.
     const node = cluster.node("server-1");

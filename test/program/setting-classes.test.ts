@@ -105,6 +105,7 @@ const allowedDeletions: Readonly<Record<string, RegExp>> = {
   "monitoring.namespace": monitoringObjects,
   "monitoring.rules": monitoringObjects,
   "monitoring.scrape": monitoringObjects,
+  "tokens.agentGeneration": /^Secret consul-login-reviewer-token$/,
   // These are away for a moment.
   "certificates.caAlsoTrusted": /^ConfigMap consul-monitoring-ca$/,
   "dns.clusterIp": /^Service consul-dns-service$/,
