@@ -80,10 +80,10 @@ describe("every kind of change, on server pods", function () {
     await deployWriter(dev.cluster);
   });
 
-  it("replaces no pod in the upgrade", async () => {
+  it("replaces each pod in the upgrade, and then finds no change", async () => {
     dev.stacks.loadProgram(programDir);
 
-    deepEqual(await deploy(), []);
+    deepEqual(await deploy(), serverPods);
     await dev.stacks.pulumi("preview -s dev --refresh --expect-no-changes");
   });
 
