@@ -65,6 +65,12 @@ describe("the documentation site in a real browser", function () {
     if (url !== "") equal(status, 0, "the server exits with 0 on Ctrl-C");
   });
 
+  /** On a busy host, the network can be idle while the browser is still parsing a long page. */
+  async function loadPage(page: Page, path: string): Promise<void> {
+    await page.goto(url + path, { waitUntil: "load" });
+    await page.waitForLoadState("networkidle");
+  }
+
   /** Opens a page. @returns the page and a list of problems that keeps growing while the page is open */
   async function openPage(
     path: string,
@@ -82,7 +88,7 @@ describe("the documentation site in a real browser", function () {
     });
 
     page.on("response", (response) => void (response.ok() || problems.push(`${page.url()}: ${response.url()} failed`)));
-    await page.goto(url + path, { waitUntil: "networkidle" });
+    await loadPage(page, path);
     return { page, problems };
   }
 
@@ -100,9 +106,7 @@ describe("the documentation site in a real browser", function () {
     const chinesePaths = paths.filter((path) => !path.startsWith("zh/")).map((path) => `zh/${path}`);
 
     for (const path of new Set([...paths, ...chinesePaths])) {
-      await page.goto(url + path, { waitUntil: "networkidle" });
-      // On a busy machine, the network can be idle before the document is complete.
-      await page.waitForLoadState("load");
+      await loadPage(page, path);
       ids.set(
         url + path,
         await page.evaluate<string[]>(`[...document.querySelectorAll("[id]")].map((node) => node.id)`),
