@@ -3,6 +3,7 @@
 import { isDeepStrictEqual } from "util";
 import type { AclListEntry } from "../consul/acl/ownership";
 import { ClusterState, getName, listStored } from "../state/cluster-state";
+import { getAgentsAccessName } from "../state/resource-names";
 import type { ServerIdentity } from "./stack-ids";
 
 /** Whether the applications' tokens were last applied to these servers. Then the agents have joined them before. */
@@ -20,10 +21,11 @@ export function listUnappliedHolders(
   grantsName: string,
   accessorIds: ReadonlyMap<string, string>,
 ): string[] {
-  const all = { ...state, resources: [...state.resources, ...(state.agentsAccess ?? [])] };
-  const stored = listStored(all, "Grants").find((resource) => getName(resource) === grantsName);
+  const isForAgents = grantsName.startsWith(getAgentsAccessName(state.name));
+  const own = isForAgents ? { ...state, resources: state.agentsAccess ?? [] } : state;
+  const stored = listStored(own, "Grants").find((resource) => getName(resource) === grantsName);
   // Releases up to 0.10.0 applied tokens with a Job, which does not record them.
-  const isNew = stored === undefined && listStored(all, "Job").length === 0;
+  const isNew = stored === undefined && listStored(own, "Job").length === 0;
   const applied = isNew ? [] : stored?.inputs?.grants;
   if (!Array.isArray(applied)) return [];
 

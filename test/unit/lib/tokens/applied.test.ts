@@ -38,5 +38,11 @@ for (const name of ["consul-access", "consul-agents-access"]) {
     it("are unknown if an earlier release has applied them with a Job", () => {
       deepEqual(listUnapplied(storeAccess(name, "kubernetes:batch/v1:Job", "job")), []);
     });
+
+    it("are all of them if only the other component has such a Job", () => {
+      const other = name === "consul-access" ? "consul-agents-access" : "consul-access";
+
+      deepEqual(listUnapplied(storeAccess(other, "kubernetes:batch/v1:Job", "job")), ["unchanged", "rotated"]);
+    });
   });
 }
