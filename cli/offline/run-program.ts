@@ -1,6 +1,6 @@
 import * as pulumi from "@pulumi/pulumi";
 import { MockMonitor } from "@pulumi/pulumi/runtime/mocks";
-import { skipPromiseStackTraces } from "../../components/pulumi/promise-stacks";
+import { skipSdkStackTraces } from "../../components/pulumi/stack-traces";
 import { resolveIfKnown } from "../../components/pulumi/resolve-output";
 import { getRun } from "../../components/pulumi/run";
 import { Cloud } from "../../lib/alicloud/cloud";
@@ -37,7 +37,7 @@ export interface ProgramRun {
 
 const project = readProject();
 
-skipPromiseStackTraces();
+skipSdkStackTraces();
 
 // The mock monitor advertises support for hooks but lacks these two methods, so a user's own hook would fail.
 Object.assign(MockMonitor.prototype, {

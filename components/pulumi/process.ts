@@ -1,6 +1,6 @@
 import { keepErrorsOnScreen } from "./error-reporting";
 import { createRunError, errorReportedExitCode } from "./failure";
-import { skipPromiseStackTraces } from "./promise-stacks";
+import { skipSdkStackTraces } from "./stack-traces";
 import { getRun } from "./run";
 
 /** Shorter than the five seconds after which the language host kills an interrupted program. */
@@ -10,7 +10,7 @@ const interruptGraceMs = 3_000;
 export function adjustProcess(): void {
   // Source maps make stack traces slow. Only Pulumi's own TypeScript loader needs them, because it moves lines.
   if (process.env.PULUMI_NODEJS_TYPESCRIPT !== "true") Reflect.deleteProperty(Error, "prepareStackTrace");
-  skipPromiseStackTraces();
+  skipSdkStackTraces();
   endRunOnInterrupt();
 
   // If the CLI was killed, the SDK reports that on standard error, and then the broken pipe, in an endless loop.

@@ -1,5 +1,5 @@
 // The Pulumi SDK captures a stack trace for each of its promises, which is a third of the time that the program takes
-// under mocks. components/pulumi/promise-stacks.ts can only skip the formatting. The tests also skip the capture.
+// under mocks. components/pulumi/stack-traces.ts can only skip the formatting. The tests also skip the capture.
 "use strict";
 const Module = require("module");
 const { join } = require("path");
