@@ -48,7 +48,12 @@ export function explainUnreachableLeader(
     message: `is the leader, but ${followers.join(", ")} cannot reach it, so writes through them fail`,
     hint: "check that the security group and the firewalls allow ports 8300 and 8301 to it",
   };
-  return [blocker, ...others];
+
+  // Followers name a leader that has stopped until their next election.
+  const mayHaveStopped = leader === undefined && servers.some(isDown);
+  if (!mayHaveStopped) return [blocker, ...others];
+
+  return [...others, { ...blocker, hint: `if it has stopped, wait for the next election. Otherwise ${blocker.hint}` }];
 }
 
 /** Whether a server follows a leader in every sample, and no request that it passes to that leader succeeds. */

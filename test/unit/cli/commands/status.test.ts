@@ -565,6 +565,20 @@ describe("evaluating the status of a deployment", () => {
     match(evaluate("consul-2").problems.join("\n"), /^consul-3 is the leader, but consul-2 cannot reach it, .*$/);
   });
 
+  it("names a leader that has stopped first, while its followers have not noticed", () => {
+    const sample: Overrides["sample"] = (sample, name) => {
+      Object.assign(sample, { health: null, raft: null });
+      if (name === "consul-3") Object.assign(sample, { leader: null, self: null });
+    };
+    const [first = "", ...rest] = evaluateHealth(stack, buildResults({ sample }), now).status.problems;
+
+    match(first, /^consul-3 is running, but Consul is not responding/);
+    match(
+      rest.join("\n"),
+      /^.* consul-1, consul-2 cannot reach it, .*: if it has stopped, wait for the next election\. .*$/,
+    );
+  });
+
   it("reports a fault that comes and goes, also between two episodes", () => {
     const { flapping = [] } = parseServerFacts(["flapping ConsulServerDown/consul-2", "flapping ConsulNoLeader"]);
 
