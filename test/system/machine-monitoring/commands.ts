@@ -151,7 +151,9 @@ export function defineCommandTests(servers: BootedServers): void {
 
   it("bundles every server's logs and state without secrets, and leaves no files on the servers", async () => {
     const server = getMachine("consul-1");
-    const listFiles = "find /tmp /var/tmp /run/consul* /root /dev/shm -not -path '*/systemd-private*' | sort";
+    // The watchdog creates and removes a file in each poll.
+    const exclusions = "-not -path '*/systemd-private*' -not -path /run/consul-watchdog/stopped.probe";
+    const listFiles = `find /tmp /var/tmp /run/consul* /root /dev/shm ${exclusions} | sort`;
     const secretFiles = "/etc/consul.management-token /etc/consul.d/secrets.json /etc/consul.d/server-key.pem";
 
     // Leak the secrets into the journal, as a careless operator or program might.
