@@ -70,7 +70,8 @@ export function createConsulStack(
   if (settings.servers?.platform !== "local") protectFromDestroy(scope, access?.unusedAccount);
 
   const updated = pulumi.all([retired, leader, peersSynced, contentsReleased]);
-  const released = servers.lock && releaseLockAfter(servers.lock, updated);
+  // In an agent stack, nothing in `updated` waits for the contents.
+  const released = servers.lock && releaseLockAfter(servers.lock, pulumi.all([updated, contentsSynced]));
 
   const { outputs } = servers;
   warnBeforeExpiry(outputs.expiry, settings.certificates.warnDays);
