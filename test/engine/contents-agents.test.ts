@@ -2,9 +2,11 @@ import { deepEqual, equal, match, ok } from "assert/strict";
 import { mkdirSync, writeFileSync } from "fs";
 import { dirname, join } from "path";
 import { stringify } from "yaml";
+import { prodServersOutputs } from "../../cli/offline/fixtures";
 import { parseState } from "../../components/pulumi/decrypted-state";
 import { deriveAccessorId } from "../../lib/consul/acl/objects";
 import { formatTokenUuid } from "../../lib/consul/config/secrets";
+import { operationLockKey } from "../../lib/consul/lock/operation-lock";
 import { useCleanups } from "../support/runner/cleanup";
 import { testedVersion } from "../support/runner/consul-binary";
 import { Project, requirePulumi } from "../support/engine/project";
@@ -13,10 +15,10 @@ import { useAgentPod } from "../support/fakes/agent-pod";
 import { fakeAgentKubectl } from "../support/fakes/kubectl";
 import { useCluster } from "../support/local/cluster";
 
-// A stack of agents for existing servers: `up` writes to Consul through an agent pod. A fake API server runs the pod's
+// A stack of agents for existing servers, or for those of another stack: `up` writes to Consul through an agent pod. A fake API server runs the pod's
 // commands against a local agent, and a fake kubectl does that for the CLI.
 
-describe("contents on existing servers", function () {
+describe("contents in a stack without servers", function () {
   this.timeout(300_000);
   let project: Project;
   const defer = useCleanups();
@@ -36,6 +38,17 @@ describe("contents on existing servers", function () {
     writeFileSync(full, text);
   };
   const readKey = (key: string) => cluster.api("server-1").get<string>(`kv/${key}?raw&consistent`);
+
+  /** An update applies no tokens under the fake provider, so Consul denies an application's writes until this is called. */
+  async function createAppToken(stack: string, app: string): Promise<void> {
+    const state = parseState(await project.expectSuccess(`pulumi stack export --show-secrets -s ${stack}`));
+    const password = state.find(({ urn }) => urn.endsWith(`::consul-access-${app}-1`));
+    const secret = formatTokenUuid(String(password?.outputs?.result));
+    const Rules = `key_prefix "config/${app}/" { policy = "write" }`;
+    await cluster.api("server-1").put("acl/policy", { Name: app, Rules });
+    const token = { AccessorID: deriveAccessorId(secret), SecretID: secret, Policies: [{ Name: app }] };
+    await cluster.api("server-1").put("acl/token", token);
+  }
 
   before(async function () {
     const { managementToken, runningNodes } = cluster;
@@ -72,18 +85,11 @@ describe("contents on existing servers", function () {
   it("are written through an agent, using an application's own token for its folder", async () => {
     pod.address = cluster.api("agent-1").address;
 
-    // An update applies no tokens under the fake provider, so Consul denies the write until this test creates the token.
     const text = await project.expectFailure(up);
     equal(await readKey("config/limit"), "5");
     match(text, /kv\/config\/orders\/currency: 403/);
 
-    const state = parseState(await project.expectSuccess("pulumi stack export --show-secrets -s existing"));
-    const password = state.find(({ urn }) => urn.endsWith("::consul-access-orders-1"));
-    const secret = formatTokenUuid(String(password?.outputs?.result));
-    const Rules = 'key_prefix "config/orders/" { policy = "write" }';
-    await cluster.api("server-1").put("acl/policy", { Name: "orders", Rules });
-    const token = { AccessorID: deriveAccessorId(secret), SecretID: secret, Policies: [{ Name: "orders" }] };
-    await cluster.api("server-1").put("acl/token", token);
+    await createAppToken("existing", "orders");
 
     match(await project.expectSuccess(up), /consul-contents: 1 added/);
     equal(await readKey("config/orders/currency"), "EUR");
@@ -139,5 +145,41 @@ describe("contents on existing servers", function () {
     await project.expectSuccess(up);
     deepEqual(await listLedger(), []);
     deepEqual([await readKey("config/limit"), await readKey("config/orders/currency")], ["5", currency]);
+  });
+
+  it("are repaired under the lock in an agent stack, whose agents are ready before the sync starts", async () => {
+    const servers = new Project("servers", { PULUMI_BACKEND_URL: `file://${project.backend}` });
+    defer(() => servers.remove());
+    const outputs = { ...prodServersOutputs, consulVersion: testedVersion, managementToken: cluster.managementToken };
+    writeFileSync(join(servers.workDir, "index.ts"), `export = ${JSON.stringify(outputs)};`);
+    await servers.expectSuccess(`${formatStackInit("servers")} && ${servers.up}`);
+
+    const settings = {
+      "consul:environment": "prod",
+      "consul:version": testedVersion,
+      "consul:cluster": { context: "fake" },
+      "consul:serversStack": "organization/consul/servers",
+      "consul:agents": {},
+      "consul:apps": [
+        { name: "stock", namespace: "shop", kv: { write: ["config/stock/"] }, contents: "contents/stock" },
+      ],
+    };
+    writeFile("Pulumi.agents.yaml", stringify({ config: project.withRequiredSettings(settings) }));
+    writeFile("contents/stock/kv/config/stock/timeout", "30");
+    const upAgents = "pulumi up -s agents --yes --skip-preview --non-interactive";
+    pod.address = cluster.api("agent-1").address;
+    match(await project.expectFailure(`${formatStackInit("agents")} && ${upAgents}`), /config\/stock\/timeout: 403/);
+    await createAppToken("agents", "stock");
+    await project.expectSuccess(upAgents);
+    equal(await readKey("config/stock/timeout"), "30");
+
+    // As after a restore: the files are unchanged, so no hook runs, and the sync is the last step.
+    await cluster.api("server-1").delete("kv/config/stock/timeout");
+    await cluster.api("server-1").delete("kv/consul-contents/?recurse");
+    await project.expectSuccess(upAgents);
+
+    equal(await readKey("config/stock/timeout"), "30");
+    const keys = await cluster.api("server-1").get<string[]>("kv/?keys&consistent");
+    ok(!keys.includes(operationLockKey), "the lock was not released");
   });
 });
