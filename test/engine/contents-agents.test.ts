@@ -10,6 +10,7 @@ import { operationLockKey } from "../../lib/consul/lock/operation-lock";
 import { useCleanups } from "../support/runner/cleanup";
 import { testedVersion } from "../support/runner/consul-binary";
 import { Project, requirePulumi } from "../support/engine/project";
+import { forgetKubernetesObjects } from "../support/engine/alicloud/resources";
 import { formatStackInit } from "../support/engine/vault";
 import { useAgentPod } from "../support/fakes/agent-pod";
 import { fakeAgentKubectl } from "../support/fakes/kubectl";
@@ -166,6 +167,8 @@ describe("contents in a stack without servers", function () {
     };
     writeFile("Pulumi.agents.yaml", stringify({ config: project.withRequiredSettings(settings) }));
     writeFile("contents/stock/kv/config/stock/timeout", "30");
+    // The first stack's objects have the same names.
+    forgetKubernetesObjects(project.regionFile);
     const upAgents = "pulumi up -s agents --yes --skip-preview --non-interactive";
     pod.address = cluster.api("agent-1").address;
     match(await project.expectFailure(`${formatStackInit("agents")} && ${upAgents}`), /config\/stock\/timeout: 403/);
