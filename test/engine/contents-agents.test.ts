@@ -16,8 +16,8 @@ import { useAgentPod } from "../support/fakes/agent-pod";
 import { fakeAgentKubectl } from "../support/fakes/kubectl";
 import { useCluster } from "../support/local/cluster";
 
-// A stack of agents for existing servers, or for those of another stack: `up` writes to Consul through an agent pod. A fake API server runs the pod's
-// commands against a local agent, and a fake kubectl does that for the CLI.
+// A stack of agents for existing servers, or for those of another stack: `up` writes to Consul through an agent pod.
+// A fake API server runs the pod's commands against a local agent, and a fake kubectl does that for the CLI.
 
 describe("contents in a stack without servers", function () {
   this.timeout(300_000);
