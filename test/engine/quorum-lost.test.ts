@@ -201,7 +201,7 @@ describe("recover", function () {
       await start(oldLeader);
       await waitForNoLeader(recent, oldLeader);
 
-      for (const step of ["Stop Consul", "Back up", "Write peers.json", "Start Consul", "Verify"]) {
+      for (const step of ["Stop Consul", "Copy", "Write peers.json", "Start Consul", "Verify"]) {
         const run = startRecover();
         await run.waitForOutput(new RegExp(`Step \\d of \\d: ${step}`));
         process.kill(-(run.child.pid ?? NaN), "SIGKILL");

@@ -8,7 +8,7 @@ import { formatCommand } from "../../../lib/util/hints";
 import type { Host } from "../../../lib/transport/transport";
 import { formatStackOptions, StackIdentity } from "../../deployment/hints";
 import { crashLoopStatuses } from "../../deployment/servers/pod-hold";
-import { comparePositions, ServerReport } from "./report";
+import { comparePositions, formatRaftPeers, ServerReport } from "./report";
 
 export interface Observation {
   readonly name: string;
@@ -39,7 +39,7 @@ export interface Server extends Observation {
 
 export type Assessment =
   | { readonly action: "refuse"; readonly reasons: readonly string[] }
-  /** An interrupted run has already restored quorum. */
+  /** An interrupted run has restored quorum, or the lost servers have returned since. */
   | { readonly action: "finish" }
   | { readonly action: "recover" };
 
@@ -49,7 +49,7 @@ export type Assessment =
  */
 const maxSurvivors = 2;
 
-/** The backup, and the snapshot that Consul writes when it recovers. */
+/** The copy, and the snapshot that Consul writes when it recovers from the copy. */
 const copiesOfRaftData = 2;
 
 /** @param lost the servers that the operator has declared lost */
@@ -90,7 +90,10 @@ function isMoreRecent({ report: a }: Server, { report: b }: Server): boolean {
 
 export function assess(servers: readonly Server[], stack: StackIdentity): Assessment {
   const leaders = listLeaders(servers);
-  if (leaders.length === 1 && servers.some(({ report }) => report?.isPending)) return { action: "finish" };
+  if (leaders.length === 1 && servers.some(({ report }) => report?.isPending)) {
+    const reasons = checkForcedServers(servers, leaders.join(), stack);
+    return reasons.length > 0 ? { action: "refuse", reasons } : { action: "finish" };
+  }
   if (leaders.length > 0 && !givesUpOtherSide(servers)) {
     return { action: "refuse", reasons: [describeLeaders(leaders, stack)] };
   }
@@ -101,6 +104,26 @@ export function assess(servers: readonly Server[], stack: StackIdentity): Assess
     if (reasons.length > 0) return { action: "refuse", reasons: [...reasons, ...warnAboutPeersFiles(servers)] };
   }
   return { action: "recover" };
+}
+
+/** A forced survivor is a quorum by itself. Beside a leader that took no part, it would elect a second one. */
+function checkForcedServers(servers: readonly Server[], leader: string, stack: StackIdentity): string[] {
+  const leaderReport = servers.find(({ name }) => name === leader)?.report;
+  if (leaderReport?.isForced) return [];
+
+  const leaderPeers = formatRaftPeers(leaderReport);
+  const hasOwnPeers = ({ report }: Server): boolean =>
+    report?.raft === undefined || formatRaftPeers(report) !== leaderPeers;
+
+  return withRole(servers, "survivor", "reset")
+    .filter((server) => server.report?.isForced === true && hasOwnPeers(server))
+    .map(({ name }) => {
+      const replace = formatCommand("server", `replace ${name} ${formatStackOptions(stack)}`);
+      return (
+        `${leader} is the leader, but an interrupted recovery gave ${name} a Raft configuration of its own. ` +
+        `Do not start ${name} with its data. Run \`${replace}\`, and then this command again`
+      );
+    });
 }
 
 export function isSplit(servers: readonly Server[]): boolean {
@@ -199,7 +222,7 @@ function checkDataDirectory({ name, report }: Server): string[] {
   const { id = "", sizeKiB = 0, freeKiB = 0 } = report?.data ?? {};
   if (id === "") return [`${name} has no valid node-id file. Restart Consul there, which creates one`];
 
-  const neededKiB = sizeKiB * (report?.hasPeersFile === true ? 1 : copiesOfRaftData);
+  const neededKiB = sizeKiB * copiesOfRaftData;
   if (freeKiB >= neededKiB) return [];
 
   const [needed, free] = [Math.ceil(neededKiB / 1024), Math.floor(freeKiB / 1024)];

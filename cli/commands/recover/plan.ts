@@ -46,10 +46,13 @@ export async function planRecovery(selected: Deployment, lost: readonly string[]
   const credentials = await readCredentials(deployment);
   if (assessment.action === "finish") {
     const newerSnapshot = inspected.map(({ report }) => report?.newerSnapshot).find((id) => id !== undefined);
+    const isForced = inspected.some(({ report }) => report?.isForced);
     return {
       title: `Resume the recovery of ${deployment.name}`,
       steps: createFinishingSteps(deployment, inspected, credentials),
-      conclusion: describeOutcome(deployment, inspected, newerSnapshot),
+      conclusion: isForced
+        ? describeOutcome(deployment, inspected, newerSnapshot)
+        : `Quorum has returned in ${deployment.name} without being forced. The servers keep their data.`,
     };
   }
 

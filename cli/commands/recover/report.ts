@@ -17,8 +17,10 @@ export interface ServerReport {
   readonly lastEntry: LogPosition | undefined;
   /** The Raft addresses to which this server can connect. */
   readonly listening: readonly string[];
-  /** Whether an earlier run of `recover` changed this server and did not finish. */
+  /** Whether an earlier run of `recover` stopped this server and did not finish. */
   readonly isPending: boolean;
+  /** Whether such a run may have replaced its Raft data, which cannot be undone once the server has started. */
+  readonly isForced: boolean;
   /** The ID of a snapshot that such a run found to be newer than the log. */
   readonly newerSnapshot?: string | undefined;
   /** The SHA-256 digests of the keys in the server's keyring. */
@@ -30,6 +32,11 @@ export interface ServerReport {
 /** Raft's order of logs: the later term is more recent, and within a term the higher index. Positive if `a` is. */
 export function comparePositions(a: LogPosition, b: LogPosition): number {
   return a.term - b.term || a.index - b.index;
+}
+
+/** The addresses in a server's own Raft configuration. Empty if it has none, or does not respond. */
+export function formatRaftPeers(report: ServerReport | undefined): string {
+  return report?.raft?.peers.toSorted().join(" ") ?? "";
 }
 
 /** @param address the server's Raft address, unless it runs in a pod, which reports its own */
@@ -49,6 +56,7 @@ export function parseReport(output: string, address: string): ServerReport {
     lastEntry: findLastEntry(getAll("entry")),
     listening: getAll("listening"),
     isPending: get("pending") !== undefined,
+    isForced: get("pending") !== undefined && get("unchanged") === undefined,
     newerSnapshot: getAll("pending").find((id) => id !== ""),
     gossipKeys: getAll("gossip-key"),
     hasPeersFile: get("peers-file") !== undefined,

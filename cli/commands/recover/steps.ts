@@ -1,6 +1,7 @@
 // Carries out Consul's outage recovery: every survivor restarts with the same peers.json. Each step can be repeated.
+// The lost servers may still return, so no server's Raft data changes until the step that starts the survivors.
 
-import { formatCommand } from "../../../lib/util/hints";
+import { formatCommand, formatDocsPath } from "../../../lib/util/hints";
 import { retry } from "../../../lib/util/poll";
 import { formatCompactTimestamp } from "../../../lib/util/timestamp";
 import { findHost, Host, runOnAnyHost } from "../../../lib/transport/transport";
@@ -8,10 +9,12 @@ import { formatStackOptions } from "../../deployment/hints";
 import type { Credentials } from "../../deployment/credentials";
 import type { Deployment } from "../../deployment/deployment";
 import { showProgress } from "../../framework/output";
+import { queryConsistency } from "../../health/cluster/consistency";
 import type { Step } from "../../operation/steps";
 import { assess, assignRoles, listNames, Server, withRole } from "./assess";
 import { installCredentials, revokeAgentTokens, revokeManagementTokens } from "./credentials";
 import { inspectServers } from "./inspect";
+import { formatRaftPeers } from "./report";
 
 /** Consul loads the snapshot that the replay has written. */
 const leaderTimeoutMinutes = 10;
@@ -19,6 +22,9 @@ const pollIntervalMs = 1000;
 
 /** An agent whose token was rejected syncs again within a minute. */
 const credentialsTimeoutMinutes = 2;
+
+/** A server that joins changes the peers of the others one after another. */
+const agreementTimeoutMinutes = 0.5;
 
 interface Recovery {
   /** The servers that the operator has declared lost. */
@@ -38,6 +44,8 @@ export function createRecoverySteps(
 
   const prepare = (targets: readonly Server[], ...args: string[]): Promise<void> =>
     forEachServer(targets, (name) => deployment.servers.runInDataDirectory(name, "remote/recover/prepare.sh", args));
+  const describeBackup = (name: string): string =>
+    `${name}: move the Raft data to ${deployment.servers.getDataDirectory(name)}/${backup}`;
 
   return [
     {
@@ -49,33 +57,34 @@ export function createRecoverySteps(
       },
     },
     {
-      title: "Back up the Raft data",
-      actions: [
-        ...survivors.map(({ name, report }) =>
-          report?.hasPeersFile === true
-            ? `${name}: keep the copy of the interrupted run`
-            : `${name}: copy to ${deployment.servers.getDataDirectory(name)}/${backup}`,
-        ),
-        ...reset.map(({ name }) => `${name}: move to ${deployment.servers.getDataDirectory(name)}/${backup}`),
-      ],
+      title: "Copy the Raft data",
+      actions: [listNames(survivors)],
       run: async () => {
-        await prepare(survivors, "back-up", backup);
-        await prepare(reset, "set-aside", backup);
+        await prepare(survivors, "copy");
+        await prepare(reset, "mark");
         if (newerSnapshot !== undefined) await prepare(survivors, "note-snapshot", newerSnapshot);
       },
     },
     {
       title: "Write peers.json",
-      actions: [`voters: ${listNames(survivors)}`, "replay each log with a throwaway Consul"],
+      actions: [`voters: ${listNames(survivors)}`, "replay each copy with a throwaway Consul"],
       run: async () => {
         await prepare(survivors, "write-peers", formatPeers(survivors));
-        await forEachServer(survivors, (name) => replayLog(deployment, name));
+        await forEachServer(survivors, (name) => replayLog(deployment, name, survivors.length));
       },
     },
     {
       title: "Start Consul and wait for a leader",
-      actions: [listNames(survivors)],
+      actions: [
+        ...survivors.map(({ name }) => `${describeBackup(name)}, and start with the copy`),
+        ...reset.map(({ name }) => describeBackup(name)),
+      ],
       run: async (signal) => {
+        await assertNoneHasReturned(deployment, servers, lost);
+        signal.throwIfAborted();
+
+        await prepare(reset, "set-aside", backup);
+        await prepare(survivors, "use-copy", backup);
         await forEachServer(survivors, (name) => deployment.servers.start(name));
         await waitForLeader(deployment, survivors, signal);
       },
@@ -88,7 +97,7 @@ export function createRecoverySteps(
   ];
 }
 
-/** The steps that remain if an interrupted run has already restored quorum. */
+/** The steps that remain if there is a leader after an interrupted run. */
 export function createFinishingSteps(
   deployment: Deployment,
   servers: readonly Server[],
@@ -121,7 +130,7 @@ function createFinalSteps(deployment: Deployment, changed: readonly Server[], cr
       title: "Verify that every changed server follows the leader",
       actions: withRole(changed, "reset", "empty").map(({ name }) => `${name}: start, and replicate from the leader`),
       run: async (signal) => {
-        await forEachServer(changed, (name) => runFinishScript(deployment, name, "discard-peers"));
+        await forEachServer(changed, (name) => runFinishScript(deployment, name, "discard-copy"));
         await forEachServer(changed, (name) => deployment.servers.start(name));
         await waitForLeader(deployment, changed, signal);
       },
@@ -134,6 +143,7 @@ function createFinalSteps(deployment: Deployment, changed: readonly Server[], cr
           const hosts = await Promise.all(changed.map(({ name }) => findHost(deployment.servers, name)));
           await revokeTokens(deployment, credentials, hosts);
         });
+        await waitUntilServersAgree(deployment, signal);
         await forEachServer(changed, (name) => runFinishScript(deployment, name, "complete"));
       },
     },
@@ -150,11 +160,14 @@ async function revokeTokens(deployment: Deployment, credentials: Credentials, ho
   }
 }
 
-async function replayLog({ servers }: Deployment, name: string): Promise<void> {
+async function replayLog({ servers }: Deployment, name: string, survivorCount: number): Promise<void> {
   try {
     await servers.runInDataDirectory(name, "remote/recover/replay-log.sh", [servers.getConsulBinary()]);
   } catch (cause) {
-    const hint = `Do not start Consul there. If its data is corrupt, add --lost ${name}`;
+    const ifCorrupt = survivorCount > 1 ? `add --lost ${name}` : `see ${formatDocsPath("runbooks/data-lost.md")}`;
+    const hint =
+      `Only a copy was changed. If its disk is full, free space (see ${formatDocsPath("runbooks/disk-full.md")}). ` +
+      `If its data is corrupt, ${ifCorrupt}`;
     throw new Error(`cannot replay the Raft log of ${name}: ${(cause as Error).message}. ${hint}.`, { cause });
   }
 }
@@ -179,6 +192,38 @@ async function assertUnchanged(
   if (assess(current, deployment).action !== "recover" || summarizeRoles(current) !== summarizeRoles(planned)) {
     throw new Error("the state of the servers has changed since the plan was shown. Nothing was changed.");
   }
+}
+
+/** The replay can take minutes. */
+async function assertNoneHasReturned(
+  deployment: Deployment,
+  planned: readonly Server[],
+  lost: readonly string[],
+): Promise<void> {
+  const current = assignRoles(await inspectServers(deployment), lost);
+  const stopped = withRole(planned, "survivor", "reset").map(({ name }) => name);
+  const hasReturned = ({ name, report }: Server): boolean => !stopped.includes(name) || report?.raft !== undefined;
+
+  if (assess(current, deployment).action !== "recover" || withRole(current, "survivor", "reset").some(hasReturned)) {
+    throw new Error("the state of the servers has changed since the plan was shown. Quorum was not forced.");
+  }
+}
+
+/** A server with a leader can still have other peers or data than the rest, if lost servers have returned. */
+function waitUntilServersAgree(deployment: Deployment, signal: AbortSignal): Promise<void> {
+  const compare = async (): Promise<void> => {
+    const members = (await inspectServers(deployment)).filter(({ report }) => formatRaftPeers(report) !== "");
+    if (new Set(members.map(({ report }) => formatRaftPeers(report))).size > 1) {
+      const lists = members.map(({ name, report }) => `${name} has ${formatRaftPeers(report)}`);
+      throw new Error(`the servers have different Raft peers: ${lists.join("; ")}`);
+    }
+
+    const { conflicts } = await queryConsistency(deployment.servers, members);
+    if (conflicts.length > 0) throw new Error(conflicts.join("; "));
+  };
+  const runbook = formatDocsPath("runbooks/quorum-lost.md#if-a-lost-server-returns");
+
+  return retryWithProgress(compare, agreementTimeoutMinutes, signal, (reason) => `${reason} (see ${runbook}).`);
 }
 
 function waitForLeader(deployment: Deployment, servers: readonly Server[], signal: AbortSignal): Promise<void> {
@@ -228,7 +273,7 @@ function describeWait(reason: string): string {
 async function runFinishScript(
   deployment: Deployment,
   server: string,
-  action: "discard-peers" | "verify" | "complete",
+  action: "discard-copy" | "verify" | "complete",
 ): Promise<string> {
   const args = [action, deployment.servers.getDataDirectory(server)];
   return runOnAnyHost(

@@ -10,12 +10,15 @@ export API_SECONDS=5
 [ -z "${POD_IP:-}" ] || echo "address $POD_IP:8300"
 [ ! -e "$data_dir/recover.pending" ] ||
   echo "pending $(grep -Ex '[[:alnum:]_.-]+' "$data_dir/recover.pending" | head -n 1)"
+[ ! -e "$data_dir/recover.unchanged" ] || echo "unchanged yes"
 [ ! -e "$data_dir/raft/peers.json" ] || echo "peers-file yes"
 
 if [ -d "$data_dir/raft" ]; then
   # A file can disappear while du runs.
   echo "raft-kib $(du -sk "$data_dir/raft" 2>/dev/null | cut -f 1)"
-  echo "free-kib $(df -Pk "$data_dir" | awk 'END { print $4 }')"
+  # The next run replaces the copy that an interrupted run has left.
+  copy=$(du -sk "$data_dir/recover.copy" 2>/dev/null | cut -f 1)
+  echo "free-kib $(($(df -Pk "$data_dir" | awk 'END { print $4 }') + ${copy:-0}))"
   # Consul's user controls this file, so print nothing but an ID.
   echo "id $(grep -Eix '[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}' "$data_dir/node-id" 2>/dev/null | head -n 1)"
 fi

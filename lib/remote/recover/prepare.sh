@@ -1,34 +1,38 @@
 # shellcheck shell=sh
 # prepare.sh ACTION ARGUMENT: changes the current directory, which is the data directory of a stopped server.
-#   back-up DIRECTORY     copies the Raft data to DIRECTORY
-#   set-aside DIRECTORY   moves the Raft data to DIRECTORY, so that the server starts empty
+#   mark                  only records that a recovery has begun
+#   copy                  copies the Raft data to recover.copy
 #   note-snapshot ID      records for the next run that this snapshot is newer than the log
-#   write-peers JSON      makes Consul replace its Raft configuration at the next start
-# recover.pending tells the next run that this one has not finished.
+#   write-peers JSON      makes Consul replace the Raft configuration of the copy when it loads the copy
+#   use-copy DIRECTORY    moves the Raft data to DIRECTORY, and the copy into its place
+#   set-aside DIRECTORY   moves the Raft data to DIRECTORY, so that the server starts empty
+# recover.pending tells the next run that this one has not finished, and recover.unchanged that the server still has the
+# Raft data with which it was stopped.
+[ -e recover.pending ] || : >recover.unchanged
 : >>recover.pending
 
 case $1 in
-  back-up)
-    # An interrupted run made a backup before it wrote this file, and Consul has not recovered from it since.
-    [ ! -e raft/peers.json ] || exit 0
-
-    rm -rf recover.partial
-    trap 'rm -rf recover.partial' EXIT
-    mkdir recover.partial
-    cp -Rp raft node-id recover.partial/
+  copy)
+    rm -rf recover.copy
+    cp -Rp raft recover.copy
+    ;;
+  note-snapshot) printf '%s\n' "$2" >recover.pending ;;
+  write-peers) printf '%s\n' "$2" >recover.copy/peers.json ;;
+  use-copy)
+    mkdir -p "$2"
+    cp -p node-id "$2/"
+    rm -f recover.unchanged
     sync
-    mv recover.partial "$2"
+    # Between the two moves, the server has no Raft data.
+    trap '' HUP INT TERM
+    mv raft "$2/"
+    mv recover.copy raft
     ;;
   set-aside)
+    rm -rf recover.unchanged recover.copy
     [ -d raft ] || exit 0
     mkdir -p "$2"
     mv raft "$2/"
-    ;;
-  note-snapshot) printf '%s\n' "$2" >recover.pending ;;
-  write-peers)
-    printf '%s\n' "$2" >raft/peers.json.tmp
-    sync
-    mv raft/peers.json.tmp raft/peers.json
     ;;
 esac
 sync

@@ -52,13 +52,17 @@ CONFIG
 # read_stats: stores the statistics of the last server in the file `stats`. Fails until it responds.
 read_stats() { "$consul" info -http-addr=unix://http.sock -token-file=token </dev/null >stats 2>/dev/null; }
 
+# print_failure: prints the end of the log, because Consul puts the cause last. On a full disk, the log stays empty.
+print_failure() {
+  grep . log | tail -n 1 | tail -c 200 | grep . || df -Pk . | awk 'END { print "its data disk has", $4, "KiB free" }'
+}
+
 # wait_for_throwaway SECONDS COMMAND...: waits until the command succeeds, while the last server runs.
 wait_for_throwaway() {
   seconds=$1 deadline=$(($(date +%s) + $1))
   shift
   until "$@"; do
-    kill -0 "$pid" 2>/dev/null ||
-      { echo "Consul cannot load it: $(grep . log | tail -n 1 | cut -c 1-200)" >&2 && exit 1; }
+    kill -0 "$pid" 2>/dev/null || { echo "Consul cannot load it: $(print_failure)" >&2 && exit 1; }
     [ "$(date +%s)" -lt "$deadline" ] || { echo "Consul did not load it within $seconds s" >&2 && exit 1; }
     sleep 1
   done

@@ -13,6 +13,7 @@ function running(n: number, changes: Partial<ServerReport> = {}): Observation {
     lastEntry: { term: 2, index: 50 },
     listening: [getAddress(n)],
     isPending: false,
+    isForced: false,
     hasPeersFile: false,
     ...changes,
   };
