@@ -83,23 +83,14 @@ export function hasExited(holder: LockHolder, self: LockHolder): boolean {
   return identity === undefined ? holder.user === self.user : identity !== holder.process;
 }
 
-/**
- * A host name is not enough: containers and laptops can have the same one. Outside Linux, releases up to 0.8.0 record
- * `process` in local time, which cannot be compared, so "UTC" keeps this release out of their scope.
- */
+/** A host name is not enough: containers and laptops can have the same one. */
 function readPidScope(): string {
   try {
     const scope =
       process.platform === "linux"
         ? readFileSync("/proc/sys/kernel/random/boot_id", "utf8") + readlinkSync("/proc/self/ns/pid")
         : spawnSync("sysctl", ["-n", "kern.bootsessionuuid"], { encoding: "utf8" }).stdout.trim();
-    const suffix = process.platform === "linux" ? "" : " UTC";
-    return scope === ""
-      ? ""
-      : createHash("sha256")
-          .update(scope + suffix)
-          .digest("hex")
-          .slice(0, 32);
+    return scope === "" ? "" : createHash("sha256").update(scope).digest("hex").slice(0, 32);
   } catch {
     return "";
   }

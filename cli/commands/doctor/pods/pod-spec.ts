@@ -64,13 +64,12 @@ export function listWorkloads(objects: readonly PlannedObject[]): Workload[] {
   });
 }
 
-/** A Job's generated name would differ from the one in the cluster. */
-export function describeObject({ kind, name, podTemplate }: PlannedObject): string {
-  return kind === "Job" ? `the ${podTemplate?.metadata.labels["app.kubernetes.io/component"]} Job` : `${kind} ${name}`;
+export function describeObject({ kind, name }: PlannedObject): string {
+  return `${kind} ${name}`;
 }
 
 export function isJob({ kind }: PlannedObject): boolean {
-  return kind === "Job" || kind === "CronJob";
+  return kind === "CronJob";
 }
 
 /** Whether a pod in Consul's namespace with these labels is the workload's. The user's own labels may have changed. */

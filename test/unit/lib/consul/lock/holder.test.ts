@@ -1,4 +1,4 @@
-import { deepEqual, notEqual } from "assert/strict";
+import { deepEqual } from "assert/strict";
 import { chmodSync } from "fs";
 import { delimiter, join } from "path";
 import { describeThisProcess, hasExited } from "../../../../../lib/consul/lock/holder";
@@ -39,9 +39,5 @@ describe("a lock holder outside Linux", () => {
       { holder: hasExited(holder, self), earlierProcess: hasExited(earlierProcess, self) },
       { holder: false, earlierProcess: true },
     );
-  });
-
-  it("is not compared with a holder of release 0.8.0, which records local time", () => {
-    notEqual(describeThisProcess("rotate gossip").pidScope, "2de46e66ef525613f5a0ceb3a22424a1");
   });
 });
