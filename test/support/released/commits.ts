@@ -12,6 +12,7 @@ export const releases = [
   { commit: "210f34ed", description: "before the defaults were safe" },
   { commit: "c9c60663", description: "before tokens were applied without a Job" },
   { commit: "4df27f7b", description: "release 0.11.0" },
+  { commit: "45526310", description: "release 0.12.0" },
 ] as const;
 
 export const previousRelease: string = (releases.at(-1) ?? releases[0]).commit;
