@@ -1,5 +1,5 @@
 import { listConfigEntries } from "../lib/consul/config/tree";
-import { connectsThroughAgents } from "./blocks/contents";
+import { connectsThroughAgents } from "./blocks/servers";
 import type { PlainSettings, Settings } from "./schema";
 
 type AnySettings = Settings | PlainSettings;

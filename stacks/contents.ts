@@ -16,7 +16,7 @@ import { listStored, readInput } from "../lib/state/cluster-state";
 import { runStep } from "../lib/update/run";
 import { steps } from "../lib/update/steps";
 import { Settings } from "../settings";
-import { connectsThroughAgents } from "../settings/blocks/contents";
+import { connectsThroughAgents } from "../settings/blocks/servers";
 import { findRelatedContentsFolders, findRelatedStacksWithEsc } from "../settings/loading/related-stacks";
 import type { Agents } from "./agents";
 import type { Servers } from "./server-types";

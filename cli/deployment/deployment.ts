@@ -8,7 +8,7 @@ import { createRemoteClient } from "../../lib/transport/consul-client";
 import { execLimits } from "../../lib/transport/encrypted-exchange";
 import type { KubectlOptions } from "../../lib/kubernetes/kubectl";
 import { createAgentTransport } from "../../lib/kubernetes/pod-transport";
-import { connectsThroughAgents } from "../../settings/blocks/contents";
+import { connectsThroughAgents } from "../../settings/blocks/servers";
 import { Bucket } from "./bucket";
 import { resolveClusterAccess } from "./cluster-access";
 import { readServersStack } from "./servers-stack";

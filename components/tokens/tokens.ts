@@ -13,7 +13,7 @@ import * as pulumi from "@pulumi/pulumi";
 import { getAccessName } from "../../lib/state/resource-names";
 import type { Settings } from "../../settings";
 import { canForwardAcl } from "../../settings/api-access";
-import { connectsThroughAgents } from "../../settings/blocks/contents";
+import { connectsThroughAgents } from "../../settings/blocks/servers";
 import { resolveIfKnown } from "../pulumi/resolve-output";
 import { AccessTokens, AccessTokensArgs } from "./access-tokens";
 import { hasOwnAgentToken } from "./agent-token";

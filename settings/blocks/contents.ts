@@ -20,12 +20,3 @@ export const contentsSecrets = z.record(
 );
 
 export const contentsAllowDeletions = integer(0, 1_000_000);
-
-/** Whether requests to Consul go through this stack's agents, because the stack does not manage the servers. */
-export function connectsThroughAgents({
-  servers,
-}: {
-  readonly servers?: { readonly platform: string } | undefined;
-}): boolean {
-  return servers === undefined || servers.platform === "existing";
-}

@@ -46,3 +46,12 @@ export const gate = z.strictObject({
       "Lets an update delete something that is in use. The error of the rejected update names the entry to add. Remove the entry afterwards.",
     ),
 });
+
+/** Whether requests to Consul go through this stack's agents, because the stack does not manage the servers. */
+export function connectsThroughAgents({
+  servers,
+}: {
+  readonly servers?: { readonly platform: string } | undefined;
+}): boolean {
+  return servers === undefined || servers.platform === "existing";
+}

@@ -2,7 +2,7 @@ import { admissionGroup } from "../../../lib/apps/injection";
 import { mapConcurrently } from "../../../lib/util/collections";
 import { KubernetesApi } from "../../../lib/kubernetes/api";
 import { canForwardAcl } from "../../../settings/api-access";
-import { connectsThroughAgents } from "../../../settings/blocks/contents";
+import { connectsThroughAgents } from "../../../settings/blocks/servers";
 import { createsAgentToken } from "../../../settings/blocks/existing-servers";
 import { fail, Finding, ok } from "../../report/finding";
 import { discoverKinds, KubernetesContext, unique } from "./kubernetes-context";
