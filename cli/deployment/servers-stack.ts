@@ -56,17 +56,12 @@ const agentSettings = ["consul:serversStack", "consul:agents", "consul:apps", "c
 /**
  * Returns the deployed stacks of this project that name `servers` in `consul:serversStack`. They are in the organization
  * of `servers`: another one's stack of the same name has the same stack file, which therefore says nothing about it.
- * @param isRelevant selects among them by their config, because reading a stack is slow and needs its passphrase
  * @param onUnreadable unless it throws, which is the default, a stack that cannot be read is left out
  */
-export async function readAgentStacks(
-  servers: Stack,
-  isRelevant?: (config: Config) => boolean,
-  onUnreadable: OnUnreadable = rethrow,
-): Promise<Stack[]> {
+export async function readAgentStacks(servers: Stack, onUnreadable: OnUnreadable = rethrow): Promise<Stack[]> {
   if (servers.settings.servers?.platform === "local") return [];
 
-  const names = await selectAgentStacks(servers, listStackNames(), isRelevant, onUnreadable);
+  const names = await selectAgentStacks(servers, listStackNames(), onUnreadable);
   if (names.length === 0) return [];
 
   const deployed = await listDeployedStacks(servers);
@@ -92,7 +87,6 @@ export async function listDeployedStacks(servers: Stack): Promise<string[]> {
 export async function selectAgentStacks(
   servers: Stack,
   names: readonly string[],
-  isRelevant: (config: Config) => boolean = () => true,
   onUnreadable: OnUnreadable = rethrow,
 ): Promise<string[]> {
   const otherNames = names.filter((name) => name !== servers.name);
@@ -102,10 +96,7 @@ export async function selectAgentStacks(
     ),
   );
 
-  return otherNames.filter((_, index) => {
-    const config = configs[index] ?? {};
-    return namesServers(config, getQualifiedName(servers)) && isRelevant(config);
-  });
+  return otherNames.filter((_, index) => namesServers(configs[index] ?? {}, getQualifiedName(servers)));
 }
 
 /** Runs Pulumi only if the stack file leaves open what matters. Empty if the stack does not exist. */

@@ -30,6 +30,8 @@ export interface Observations extends QueryResults {
   readonly maintenanceMode: MaintenanceMode | undefined;
   /** Undefined until the servers are repaired. */
   readonly agentCertificates: AddOnHealth | undefined;
+  /** A line for each agent stack that could not be checked. */
+  readonly unreadableStacks: readonly string[];
   /** The differences between the catalog and the pods. */
   readonly registrations: readonly string[];
 }
@@ -190,6 +192,8 @@ export const toDoChecks: readonly Finder[] = [
   ({ stack, report }) => listPendingReboots(report.servers, stack),
   // Services that still need a token during a migration
   listMissingTokens,
+  // Agent stacks that cannot be read (add-ons/add-ons.ts)
+  ({ observed }) => observed.unreadableStacks,
   // Applications that are missing from discovery, or wrongly registered (applications/query-registrations.ts)
   ({ observed }) => observed.registrations,
 ];

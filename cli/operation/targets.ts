@@ -48,7 +48,7 @@ export async function openTargets(
   selected: Deployment,
   onUnreadable?: OnUnreadable,
 ): Promise<DeployTargets> {
-  const agentStacks = await readAgentStacks(servers, undefined, onUnreadable);
+  const agentStacks = await readAgentStacks(servers, onUnreadable);
   await checkOtherAgentStacks(servers, agentStacks, onUnreadable);
 
   const agents = agentStacks.map((agentStack) => createDeployment(agentStack, servers.options));

@@ -117,6 +117,7 @@ describe("evaluating the status of a deployment", () => {
     orphanedAclObjects: [],
     maintenanceMode: undefined,
     agentCertificates: undefined,
+    unreadableStacks: [],
     registrations: [],
     servers: createProbedServers(sample).map(({ name, view }) => {
       const healthy: QueriedServer = {
