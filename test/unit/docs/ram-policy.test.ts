@@ -153,3 +153,24 @@ describe("docs/ram-policy-read-only.json", () => {
     for (const permission of permissions) ok(/:(Describe|List|Check|Get)/.test(permission), permission);
   });
 });
+
+describe("docs/reference/permissions.md", () => {
+  const listed = extractCodeSpans(extractSection(read("docs/reference/permissions.md"), "## RAM")).filter((span) =>
+    /^\w+:[A-Z]/.test(span),
+  );
+
+  it("lists every permission that a rollout requires", () => {
+    deepEqual(
+      requiredPermissions.filter((permission) => !listed.includes(permission)),
+      [],
+    );
+  });
+
+  it("lists only permissions that docs/ram-policy.json grants", () => {
+    const isGranted = (permission: string) => allowed(permission) || allowed(permission.replace(/:.*/, ":*"));
+    deepEqual(
+      listed.filter((permission) => !isGranted(permission)),
+      [],
+    );
+  });
+});
