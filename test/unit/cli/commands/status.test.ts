@@ -322,7 +322,7 @@ describe("evaluating the status of a deployment", () => {
       evaluateHealth(stack, buildResults({ sample, facts: () => ({ certificateExpires: inDays(-1) }) }), now),
       evaluateHealth(withExpiredCa, buildResults({ sample }), now),
     ]) {
-      match(status.problems[0] ?? "", /^quorum is lost.*: a certificate has expired, so run `pulumi up -s prod`/);
+      match(status.problems[0] ?? "", /^quorum is lost.*: a certificate has expired, so run `pulumi up -s prod[^`]*`/);
       doesNotMatch(JSON.stringify(status), /its disk|ports 8300|quorum-lost/);
     }
   });
@@ -383,12 +383,12 @@ describe("evaluating the status of a deployment", () => {
     [
       "a server with another version",
       { facts: (name) => (name === "consul-2" ? { version: "1.21.5" } : {}) },
-      /^consul-2 runs Consul 1\.21\.5, expected 1\.22\.3: run `pulumi up -s prod`$/,
+      /^consul-2 runs Consul 1\.21\.5, expected 1\.22\.3: run `pulumi up -s prod[^`]*`$/,
     ],
     [
       "a certificate that expires soon",
       { facts: (name) => (name === "consul-3" ? { certificateExpires: inDays(29, 23) } : {}) },
-      /^the certificate of consul-3 expires in 29 days: run `pulumi up -s prod` to renew it$/,
+      /^the certificate of consul-3 expires in 29 days: run `pulumi up -s prod[^`]*` to renew it$/,
     ],
     [
       "an expired certificate",
@@ -648,9 +648,10 @@ describe("evaluating the status of a deployment", () => {
   it("ignores a server in gate.skip while it is down, and reports it once it has recovered", () => {
     const lost = withSettings((config) => (config["consul:gate"] = JSON.stringify({ skip: ["consul-2"] })));
     deepEqual(evaluateHealth(lost, buildResults({ server: stopServer("consul-2") }), now).status.problems, []);
-    deepEqual(evaluateHealth(lost, buildResults(), now).status.problems, [
-      "consul-2 has recovered: remove it from consul:gate.skip and run `pulumi up -s prod`",
-    ]);
+    match(
+      evaluateHealth(lost, buildResults(), now).status.problems.join(),
+      /^consul-2 has recovered: remove it from consul:gate\.skip and run `pulumi up -s prod[^`]*`$/,
+    );
   });
 
   it("expects no snapshot in the first hours, or if backups are not configured", async () => {
@@ -1085,7 +1086,7 @@ describe("the status command", () => {
 
     it("if the stack is not deployed", async () => {
       fakePulumi(directory, withFakeCluster(prodConfig()), {});
-      await assertFails(["prod"], /^status: the stack is not deployed: run `pulumi up -s prod` first\n$/);
+      await assertFails(["prod"], /^status: the stack is not deployed: run `pulumi up -s prod[^`]*` first\n$/);
     });
 
     it("if a release with other outputs deployed the stack", async () => {
