@@ -3,7 +3,7 @@ import { isIncompleteKeyringError } from "../../../lib/consul/members";
 import { chunk } from "../../../lib/util/collections";
 import { retry } from "../../../lib/util/poll";
 import type { InspectionGap } from "./cluster";
-import { ApiEndpoint, ApiResponse, sendRequest } from "./http-client";
+import { ApiEndpoint, ApiResponse, sendRequest } from "../../http-api/http-client";
 
 /** One question for Consul's ACL system. */
 export interface AccessCheck {

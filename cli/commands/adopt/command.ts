@@ -3,7 +3,7 @@ import { formatDocsPath } from "../../../lib/util/hints";
 import { formatExamples, Subcommand } from "../../framework/command";
 import { projectDir } from "../../project/paths";
 import { defineReport } from "../../report/define-report";
-import type { Environment } from "./connection";
+import type { Environment } from "../../http-api/connection";
 import type { AgentApi } from "./inspect-agents";
 
 const description = `Inspect an existing Consul cluster and plan its migration. The cluster is not changed.

@@ -3,7 +3,7 @@ import { mapConcurrently } from "../../../lib/util/collections";
 import { parsePolicy } from "../../../lib/consul/acl/rules";
 import { AccessCheck, ApiReader, nullableList, tokenHint } from "./api-reader";
 import { Cluster, topics } from "./cluster";
-import { ApiEndpoint, sendRequest } from "./http-client";
+import { ApiEndpoint, sendRequest } from "../../http-api/http-client";
 
 type AclReport = Pick<Cluster, "open" | "withoutToken" | "anonymousDiscovery" | "policies">;
 

@@ -6,7 +6,7 @@ import { formatNames } from "../../../lib/util/names";
 import { Progress, ProgressCounter } from "../../tools/progress";
 import { ApiReader, fetchJson, nullableList, tryParseJson } from "./api-reader";
 import { Agent, Cluster, Member, NodeConfig, topics, maxNamesInFinding } from "./cluster";
-import { ApiEndpoint, sendRequest } from "./http-client";
+import { ApiEndpoint, sendRequest } from "../../http-api/http-client";
 import { anonymousAccessorId } from "./inspect-acls";
 import { nodeConfigSchema } from "./node-config";
 

@@ -2,7 +2,7 @@ import { createConnection } from "net";
 import { connect, PeerCertificate } from "tls";
 import type { ApiReader } from "./api-reader";
 import { Certificate, Cluster, listServerConfigs, ServerCertificates, usesTls } from "./cluster";
-import { ApiEndpoint, describeConnectionError } from "./http-client";
+import { ApiEndpoint, describeConnectionError } from "../../http-api/http-client";
 
 /** A Raft peer. */
 export interface Peer {

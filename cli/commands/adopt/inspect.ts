@@ -4,7 +4,7 @@ import { isNewer } from "../../../lib/consul/versions/releases";
 import type { Progress } from "../../tools/progress";
 import { ApiReader, fetchJson, nullableList, tryParseJson } from "./api-reader";
 import { Cluster, findOldestServerVersion, listServerConfigs, Member, NodeConfig, topics } from "./cluster";
-import { ApiEndpoint, describeEndpoint, sendRequest } from "./http-client";
+import { ApiEndpoint, describeEndpoint, sendRequest } from "../../http-api/http-client";
 import { detectAcls, inspectAcls } from "./inspect-acls";
 import { AgentApi, inspectAgents } from "./inspect-agents";
 import { findRejectedKeys, inspectRegistrations, inspectSessions } from "./inspect-catalog";

@@ -3,7 +3,7 @@ import { writeFileSync } from "fs";
 import { join } from "path";
 import type { Cluster } from "../../../../cli/commands/adopt/cluster";
 import { findConfigDifferences } from "../../../../cli/commands/adopt/config-differences";
-import { parseApiUrl, readToken } from "../../../../cli/commands/adopt/connection";
+import { parseApiUrl, readToken } from "../../../../cli/http-api/connection";
 import { AdoptionPlan, planAdoption } from "../../../../cli/commands/adopt/plan";
 import { renderStackFile } from "../../../../cli/commands/adopt/render-stack-file";
 import { escapeLine, formatAdoptionReport } from "../../../../cli/commands/adopt/report";

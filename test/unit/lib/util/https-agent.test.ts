@@ -7,7 +7,7 @@ import { join } from "path";
 import { rootCertificates } from "tls";
 import { promisify } from "util";
 import { WebSocketServer } from "ws";
-import { sendRequest as queryLegacyCluster } from "../../../../cli/commands/adopt/http-client";
+import { sendRequest as queryLegacyCluster } from "../../../../cli/http-api/http-client";
 import { Bucket } from "../../../../cli/deployment/bucket";
 import { openSession } from "../../../../cli/deployment/tunnels/cloud-assistant-session";
 import { programDir } from "../../../../cli/project/paths";

@@ -4,7 +4,7 @@ import { createServer, IncomingMessage, Server } from "http";
 import { AddressInfo } from "net";
 import { setImmediate } from "timers/promises";
 import type { Cluster } from "../../../../../cli/commands/adopt/cluster";
-import { withConnectionPool } from "../../../../../cli/commands/adopt/http-client";
+import { withConnectionPool } from "../../../../../cli/http-api/http-client";
 import { inspectCluster } from "../../../../../cli/commands/adopt/inspect";
 import { buildLegacySelf } from "../../../../support/fixtures/adopt-fixtures";
 import { agentMembers } from "../../../../support/fixtures/members";

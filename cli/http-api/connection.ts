@@ -1,12 +1,12 @@
 import { createPrivateKey, X509Certificate } from "crypto";
 import { readdirSync, readFileSync, statSync } from "fs";
 import { join } from "path";
-import { decodeText, toUnixLineEndings } from "../../../lib/util/text";
-import { UsageError } from "../../framework/command";
+import { decodeText, toUnixLineEndings } from "../../lib/util/text";
+import { UsageError } from "../framework/command";
 import type { ApiEndpoint } from "./http-client";
 
-// The address and credentials with which `adopt` connects to an existing cluster. The CONSUL_* variables have the same
-// meaning and precedence as in Consul's Go client (api/api.go). An empty variable counts as unset.
+// The address and credentials with which a command connects to a cluster without a stack. The CONSUL_* variables have
+// the same meaning and precedence as in Consul's Go client (api/api.go). An empty variable counts as unset.
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -69,7 +69,7 @@ function parseGoBoolean(name: string, value: string | undefined, warn: (message:
   if (["1", "t", "T", "true", "True", "TRUE"].includes(value)) return true;
 
   if (!["0", "f", "F", "false", "False", "FALSE"].includes(value)) {
-    warn(`${name} is neither true nor false. Like the consul CLI, adopt reads it as false`);
+    warn(`${name} is neither true nor false. Like the consul CLI, this command reads it as false`);
   }
   return false;
 }

@@ -2,8 +2,9 @@ import { Agent } from "http";
 import { Agent as HttpsAgent } from "https";
 import { isIP } from "net";
 import { checkServerIdentity, ConnectionOptions } from "tls";
-import { sendHttp } from "../../../lib/consul/api/http";
-import { readTrustedCas } from "../../../lib/util/https-agent";
+import type { Request } from "../../lib/consul/api/client";
+import { sendHttp } from "../../lib/consul/api/http";
+import { readTrustedCas } from "../../lib/util/https-agent";
 
 /** How to reach the HTTP API of an existing Consul cluster. */
 export interface ApiEndpoint {
@@ -61,13 +62,13 @@ export function describeEndpoint({ url, socketPath }: ApiEndpoint): string {
 }
 
 /**
- * Sends a GET request, or a POST request if there is a body.
+ * Sends a request. The default method is GET, or POST if there is a body.
  * @throws with a short reason if no response arrives
  */
 export async function sendRequest(
   endpoint: ApiEndpoint,
   path: string,
-  { body, token = endpoint.token }: { body?: string; token?: string } = {},
+  { body, method = body === undefined ? "GET" : "POST", token = endpoint.token }: Partial<Request> = {},
 ): Promise<ApiResponse> {
   const { url, socketPath, basicAuth, query, timeout } = endpoint;
   const tls = url.startsWith("https:") ? buildTlsOptions(endpoint) : {};
@@ -77,7 +78,7 @@ export async function sendRequest(
   try {
     const { status, text, headers } = await sendHttp(
       { url, token, timeoutMs: timeout, maxResponseBytes, connection },
-      { method: body === undefined ? "GET" : "POST", path: path + suffix, body },
+      { method, path: path + suffix, body },
     );
     return { status, text, filtered: headers["x-consul-results-filtered-by-acls"] === "true" };
   } catch (cause) {
