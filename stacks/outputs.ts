@@ -174,8 +174,8 @@ function checkVersion(stack: pulumi.StackReference, stackName: string, version: 
     throw getSharedError(
       stack,
       `stack ${stackName} has no output "outputsVersion". Check that it is a Consul stack and that it has been ` +
-        `deployed with \`pulumi up\`. To deploy it, run \`pulumi up -s ${stackName}\` in its project. ` +
-        formatExportHint("apps"),
+        `deployed with \`pulumi up\`. To deploy it, run \`pulumi up -s ${stackName} --suppress-outputs\` in its ` +
+        `project. ${formatExportHint("apps")}`,
     );
   }
 

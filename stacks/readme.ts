@@ -34,7 +34,7 @@ export function withReadme(outputs: ConsulOutputs, { exportSecrets }: Settings):
       `| Open the UI | \`npx consul-alicloud ui ${stack}\` |`,
       `| Collect a debug bundle | \`npx consul-alicloud debug ${stack}\` |`,
       `| Show the management token | \`${showToken}\` |`,
-      `| Change a setting | Edit \`Pulumi.${pulumi.getStack()}.yaml\`, then \`pulumi up -s ${stack}\` |`,
+      `| Change a setting | Edit \`Pulumi.${pulumi.getStack()}.yaml\`, then \`pulumi up -s ${stack} --suppress-outputs\` |`,
       "",
     ].join("\n"),
   );

@@ -2,6 +2,7 @@
 // remove the CA or the key that they use.
 
 import { parseState } from "../../components/pulumi/decrypted-state";
+import { formatUpCommand } from "../../lib/util/hints";
 import { shareCertificate } from "../../lib/util/pem";
 import { getNameOfStack } from "../../lib/util/stack-reference";
 import { readEachStack } from "../project/related-stacks";
@@ -50,6 +51,6 @@ async function assertOtherServers(name: string, servers: Stack): Promise<void> {
   throw new Error(
     `${name} has agents of ${servers.name}, but its consul:serversStack names another stack, as it does after ` +
       `\`pulumi stack rename\`. Set it to ${getQualifiedName(servers)} in ` +
-      `${getStackFileName(name)}, and run \`pulumi up -s ${getSibling(servers, name)}\``,
+      `${getStackFileName(name)}, and run \`${formatUpCommand(getSibling(servers, name))}\``,
   );
 }

@@ -2,6 +2,7 @@
 // (docs/contributing/assumptions/cloud.md). A retry then plans a replacement, and Pulumi advises removing the protection.
 import { ClusterState, getName, hasKind, StoredResource } from "../../lib/state/cluster-state";
 import { getEcsResourceNames } from "../../lib/state/resource-names";
+import { formatUpCommand } from "../../lib/util/hints";
 import type { Settings } from "../../settings";
 import { refreshesFirst } from "../pulumi/refresh";
 import { getStackReference } from "../pulumi/stack-reference";
@@ -28,7 +29,7 @@ export function createIncompleteCreatePreflight({ backups, servers }: Settings):
 
     throw new Error(
       `an earlier update failed halfway through creating ${incomplete.map(getName).join(", ")}. ` +
-        `Run \`pulumi up -s ${getStackReference()} --refresh\` to resume`,
+        `Run \`${formatUpCommand(getStackReference(), "--refresh")}\` to resume`,
     );
   }
 

@@ -26,6 +26,11 @@ export function formatCommand(name: string, args?: string): string {
   return args === undefined ? task : `${task} -- ${args}`;
 }
 
+/** The command that updates a stack. Without the last flag, Pulumi prints about 240 lines for each application. */
+export function formatUpCommand(stack: string, ...flags: readonly string[]): string {
+  return ["pulumi up -s", stack, ...flags, "--suppress-outputs"].join(" ");
+}
+
 /** The command that prints a secret. Never `npm run`, whose banner would go into a pipe with it. */
 export function formatSecretCommand(name: string, stack: string, component?: string): string {
   const command = `npx consul-alicloud secret ${name} --stack ${stack}`;

@@ -84,7 +84,10 @@ describe("init, with the Pulumi CLI", function () {
   }
 
   it("creates and selects a stack that needs no further command, and never overwrites it", async () => {
-    match(await project.expectSuccess(`${init} trial`), /^Wrote Pulumi\.trial\.yaml\.$[^]*^ {2}pulumi up -s trial$/m);
+    match(
+      await project.expectSuccess(`${init} trial`),
+      /^Wrote Pulumi\.trial\.yaml\.$[^]*^ {2}pulumi up -s trial --suppress-outputs$/m,
+    );
     const written = readStackFile("trial");
     match(written, /^ +# Pinned, so that/m);
 

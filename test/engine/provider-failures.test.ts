@@ -69,7 +69,7 @@ describe("a call of the alicloud provider that fails", function () {
 
         for (const retry of [preview, project.up]) {
           const text = await project.expectFailure(retry);
-          match(text, /failed halfway through creating consul-\S+\. Run `pulumi up -s prod-servers --refresh`/);
+          match(text, /failed halfway through creating consul-\S+\. Run `pulumi up -s prod-servers --refresh /);
           doesNotMatch(text, /unprotect|unable to replace/);
         }
 

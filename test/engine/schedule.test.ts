@@ -72,7 +72,7 @@ describe("the pipelines' commands, with the Pulumi CLI", function () {
       await project.expectSuccess(`pulumi stack init ${stack}`);
       const output = await project.expectFailure(`${cli} preview prod-agents --live`);
 
-      match(output, /which is not deployed\. Run `pulumi up -s organization\/consul\/prod-servers` first/);
+      match(output, /which is not deployed\. Run `pulumi up -s organization\/consul\/prod-servers[^`]*` first/);
       doesNotMatch(output, /^ +at /m);
     }
   });

@@ -97,7 +97,10 @@ describe("the program in its own process, as the Pulumi CLI starts it", function
     ok(run.exitCode !== 0);
     const errors = run.log.split("\n").filter((line) => !line.startsWith("consul:"));
     equal(errors.length, 1, run.log);
-    match(errors.join(), /^stack \S+ has no output .* run `pulumi up -s organization\/consul\/prod-servers`/);
+    match(
+      errors.join(),
+      /^stack \S+ has no output .* run `pulumi up -s organization\/consul\/prod-servers --suppress-outputs`/,
+    );
   });
 
   it("reports a misspelled application in one line, in a program without our workarounds", async () => {

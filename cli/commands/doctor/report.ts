@@ -1,7 +1,7 @@
 import { styleText } from "util";
 import type { Money } from "../../../lib/alicloud/account-queries";
 import { escapeControlCharacters } from "../../../lib/util/escape";
-import { formatDocsPath } from "../../../lib/util/hints";
+import { formatDocsPath, formatUpCommand } from "../../../lib/util/hints";
 import { getExitCode, Report } from "../../report/define-report";
 import { Check, FindingStatus } from "../../report/finding";
 
@@ -118,7 +118,7 @@ function formatSummary({ stack, summary, skipped }: DoctorResult): string {
   const counts = `${summary.ok} ok, ${summary.fail} failed, ${summary.warn} with warnings, ${summary.unknown} unknown`;
   const skippedNote = skipped.length > 0 ? `, skipped ${skipped.join(", ")}` : "";
 
-  let advice = `Next: pulumi up --stack ${stack}`;
+  let advice = `Next: ${formatUpCommand(stack)}`;
   if (summary.fail > 0) advice = "Fix the failures before you run `pulumi up`.";
   else if (summary.unknown > 0) advice = "Nothing failed, but not everything could be checked.";
   return `${stack}: ${counts}${skippedNote}. ${advice}`;

@@ -1,5 +1,6 @@
 // The servers that a stack's agents join, which an agent stack finds in the settings of another stack.
 
+import { formatUpCommand } from "../../../lib/util/hints";
 import { getNameOfStack, shortenReference } from "../../../lib/util/stack-reference";
 import type { PlainSettings } from "../../../settings";
 import { readDeployedCluster } from "../../deployment/stack";
@@ -47,7 +48,7 @@ export function formatServersPlace({ serversStack }: PlainSettings): string {
 }
 
 export function formatServersUpdate({ serversStack = "" }: PlainSettings): string {
-  return `pulumi up -s ${shortenReference(serversStack)}`;
+  return formatUpCommand(shortenReference(serversStack));
 }
 
 async function readOtherStack(reference: string, directory: string): Promise<Stack> {

@@ -3,7 +3,7 @@
 import type { AckClusterDetail } from "../../../lib/alicloud/ack-queries";
 import type { CloudApi } from "../../../lib/alicloud/api";
 import { escapeControlCharacters, shellQuote } from "../../../lib/util/escape";
-import { formatDocsPath } from "../../../lib/util/hints";
+import { formatDocsPath, formatUpCommand } from "../../../lib/util/hints";
 import { isCovered } from "../../../lib/util/ip";
 import { getNameOfStack, shortenReference } from "../../../lib/util/stack-reference";
 import { UsageError } from "../../framework/command";
@@ -107,7 +107,7 @@ export function buildAgentStackReport(
     ...listSetupCommands([stack], options, install),
     ...config.secretPaths.map((path) => `pulumi config set -s ${stack.ref} --secret --path ${shellQuote(path)}`),
     ...("consul:imageRegistry" in config.values ? [] : listMirrorCommands(placement, stack)),
-    ...(admitsNodes ? [] : [`pulumi up -s ${shortenReference(serversStack)}`]),
+    ...(admitsNodes ? [] : [formatUpCommand(shortenReference(serversStack))]),
     ...listDeployCommands(placement, [stack]),
   ];
   const cluster = { region, clusterId, vpcId, nodeCidrs, podCidrs, nodeSecurityGroupId };

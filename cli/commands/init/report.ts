@@ -1,7 +1,7 @@
 import { canEncryptSystemDisk, isMainlandChina } from "../../../lib/alicloud/regions";
 import { recommendedVersion } from "../../../lib/consul/versions/releases";
 import { escapeControlCharacters, shellQuote } from "../../../lib/util/escape";
-import { formatCommand, formatDocsPath } from "../../../lib/util/hints";
+import { formatCommand, formatDocsPath, formatUpCommand } from "../../../lib/util/hints";
 import { formatTable, showProgress } from "../../framework/output";
 import { StackFile } from "./create";
 import { InitOptions, Plan } from "./model";
@@ -92,7 +92,7 @@ export function listSetupCommands(
 
 export function listDeployCommands(plan: Placement, stacks: readonly NewStack[]): string[] {
   return [
-    ...stacks.flatMap((stack) => [formatDoctorCommand(plan, stack), `pulumi up -s ${stack.ref}`]),
+    ...stacks.flatMap((stack) => [formatDoctorCommand(plan, stack), formatUpCommand(stack.ref)]),
     ...stacks.slice(-1).map(({ ref }) => formatCommand("verify", ref)),
   ];
 }

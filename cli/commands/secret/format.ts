@@ -1,6 +1,7 @@
 import { AppAccess, tokenVariables } from "../../../components/kubernetes/apps/app-access";
 import { unknownValue } from "../../../components/pulumi/decrypted-state";
 import { configImportToken } from "../../../lib/apps/spring-environment";
+import { formatUpCommand } from "../../../lib/util/hints";
 import { UsageError } from "../../framework/command";
 
 /** The secret outputs of stacks/outputs.ts, which loads the Pulumi SDK. */
@@ -16,7 +17,9 @@ export function formatSecret(stack: string, outputs: object, name: string, json 
   const value = secrets.get(name);
   if (value === undefined) {
     const available = [...secrets.keys()].join(", ") || "none";
-    const hint = isComplete(outputs) ? "" : `. If a destroy or an update was incomplete, run \`pulumi up -s ${stack}\``;
+    const hint = isComplete(outputs)
+      ? ""
+      : `. If a destroy or an update was incomplete, run \`${formatUpCommand(stack)}\``;
     throw new UsageError(`${stack} has no secret ${name} (available: ${available})${hint}`);
   }
   return typeof value === "string" && !json ? value : JSON.stringify(value);

@@ -144,7 +144,11 @@ describe("init", function () {
       ["ap-southeast-5a 10.16.0.252", "ap-southeast-5b 10.16.1.252", "ap-southeast-5c 10.16.2.252"],
     );
     deepEqual([report.imageId, report.podCidrs, report.warnings], [imageId, ["172.20.0.0/16"], []]);
-    deepEqual(report.next, ["npm run doctor -- trial", "pulumi up -s trial", "npm run verify -- trial"]);
+    deepEqual(report.next, [
+      "npm run doctor -- trial",
+      "pulumi up -s trial --suppress-outputs",
+      "npm run verify -- trial",
+    ]);
     ok(report.stacks[0]?.content.includes(`consul:version: ${recommendedVersion}\n`));
     match(report.tryLocally, /start -- --check --stack trial$/);
     ok((report.stacks[0]?.content.split("\n").length ?? Infinity) < 65);
@@ -491,7 +495,7 @@ describe("init", function () {
       deepEqual(missingCidrs, { nodes: [secondCluster.nodeCidr], api: [secondCluster.nodeCidr] });
       match(
         next.join("\n"),
-        /^pulumi up -s prod-servers\n.*doctor -- prod-b.*\npulumi up -s prod-b\n.*verify -- prod-b$/,
+        /^pulumi up -s prod-servers --suppress-outputs\n.*doctor -- prod-b.*\npulumi up -s prod-b --suppress-outputs\n.*verify -- prod-b$/,
       );
 
       getVswitch(3).cidr = "10.18.8.0/24";
