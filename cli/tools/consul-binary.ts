@@ -15,7 +15,7 @@ import { findOnPath } from "../../lib/util/executable";
 import { formatCommand } from "../../lib/util/hints";
 import { buildGoTool, consulTool, getCacheHome, readGoToolVersion } from "./go-build";
 import type { Progress } from "./progress";
-import { downloadFile, findChecksum, releaseFiles, sha256 } from "./release";
+import { downloadFile, downloadIdleTimeoutMs, findChecksum, releaseFiles, sha256 } from "./release";
 
 /** The settings that select a Consul release. */
 export interface ReleaseSettings {
@@ -38,7 +38,7 @@ export interface FindConsulOptions {
   readonly progress: Progress;
   /** Builds Consul from source and returns the path of the binary. */
   readonly build: () => Promise<string>;
-  /** Milliseconds to wait for an unresponsive mirror. */
+  /** Milliseconds to wait for the checksums, which show whether the mirror is reachable. */
   readonly timeout: number;
 }
 
@@ -195,7 +195,9 @@ async function downloadRelease(
     expectedChecksum = useConfiguredChecksum ? downloadSha256 : findChecksum(Buffer.from(sums).toString(), zipName);
     if (expectedChecksum === undefined) throw new Error(`SHA256SUMS has no entry for ${zipName}`);
 
-    archive = await downloadFile(zipUrl, timeout, (percentage) => progress(`${zipName} ${percentage}`, true));
+    // The mirror has responded, so a pause no longer means that it is unreachable.
+    const onProgress = (percentage: string): void => progress(`${zipName} ${percentage}`, true);
+    archive = await downloadFile(zipUrl, downloadIdleTimeoutMs, onProgress);
   } catch (error) {
     const { message, cause } = error as Error & { cause?: Error };
     progress(`cannot download Consul from ${baseUrl} (${cause?.message ?? message})`);

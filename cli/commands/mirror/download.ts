@@ -1,9 +1,6 @@
 import type { Progress } from "../../tools/progress";
-import { downloadFile, findChecksum, releaseFiles, sha256 } from "../../tools/release";
+import { downloadFile, downloadIdleTimeoutMs, findChecksum, releaseFiles, sha256 } from "../../tools/release";
 import { SigningKey, verifySignature } from "./signature";
-
-/** A download is abandoned after this long without data. */
-const idleTimeoutMs = 30_000;
 
 export interface VerifiedRelease {
   /** The zip, the checksums and their signature, by file name, in the order in which to publish them. */
@@ -61,7 +58,9 @@ export async function downloadVerifiedRelease(
 
 async function downloadReleaseFile(baseUrl: string, name: string, progress: Progress): Promise<Uint8Array> {
   try {
-    return await downloadFile(`${baseUrl}/${name}`, idleTimeoutMs, (percentage) => progress(`${name} ${percentage}`));
+    return await downloadFile(`${baseUrl}/${name}`, downloadIdleTimeoutMs, (percentage) =>
+      progress(`${name} ${percentage}`),
+    );
   } catch (error) {
     const { message, cause } = error as Error & { cause?: Error };
     throw new Error(`cannot download ${baseUrl}/${name} (${cause?.message ?? message}). Check --version and --from`, {

@@ -19,11 +19,14 @@ describe("findConsul", () => {
   let mirror: Record<string, Uint8Array | string>;
   let requests: string[];
   let messages: string[];
+  /** How long the mirror stalls in the middle of an archive. */
+  let pauseMs: number;
 
   beforeEach(() => {
     mirror = {};
     requests = [];
     messages = [];
+    pauseMs = 0;
   });
   afterEach(() => {
     server?.closeAllConnections();
@@ -44,7 +47,10 @@ describe("findConsul", () => {
       requests.push(request.url ?? "");
       const body = mirror[request.url ?? ""];
       if (body === undefined) response.writeHead(404).end();
-      else if (body !== "hang") response.end(body);
+      else if (typeof body !== "string") {
+        response.write(body.subarray(0, 10));
+        setTimeout(() => response.end(body.subarray(10)), pauseMs);
+      } else if (body !== "hang") response.end(body);
     });
     server = listening;
     return new Promise((resolve) =>
@@ -130,6 +136,13 @@ describe("findConsul", () => {
     const requestCount = requests.length;
     equal(await findPath({}, unreachableMirror), downloaded);
     equal(requests.length, requestCount);
+  });
+
+  it("waits through a pause in the archive that is longer than the wait for the mirror's first response", async () => {
+    const url = await serveRelease(renderScript(`Consul v${version}`));
+    pauseMs = 1100;
+
+    equal(await getBinaryVersion(await findPath({}, url, { timeout: 1000 })), version);
   });
 
   it("discards a download with the wrong checksum", async () => {
