@@ -15,9 +15,10 @@
 action=$1
 shift
 
-# read_metadata FILE FIELD: prints a number from meta.json, which is at the start of the archive.
+# read_metadata FILE FIELD: prints a number from meta.json, which ends the first line of the archive. Its length
+# depends on the number of servers, and the users' data after it may have fields of the same name.
 read_metadata() {
-  gzip -dc <"$1" 2>/dev/null | head -c 1024 | LC_ALL=C tr -cd ' -~' | sed -n 's/.*"'"$2"'":\([0-9]*\).*/\1/p'
+  gzip -dc <"$1" 2>/dev/null | head -c 65536 | head -n 1 | LC_ALL=C tr -cd ' -~' | sed -n 's/.*"'"$2"'":\([0-9]*\).*/\1/p'
 }
 
 # inspect FILE: Consul unpacks the file to TMPDIR, and leaves that copy behind if it fails. A pod's /tmp is small, and

@@ -18,12 +18,12 @@ echo "KVS 7"`;
 
 const pod = { KUBERNETES_SERVICE_HOST: "127.0.0.1", IS_TMP_FULL: "yes" };
 
-/** Lists a snapshot whose state takes 2 MiB, on a volume whose reserve for Raft is 100 MiB. */
+/** Lists a snapshot whose state takes 2 MiB and starts like its metadata, on a volume whose reserve for Raft is 100 MiB. */
 function list(variables: Readonly<Record<string, string>>, freeMiB: number): object {
   const df = `#!/bin/sh\nprintf 'header\\nvolume 1024000 0 ${freeMiB * 1024}\\n'`;
 
   return withFakeCommands({ consul, df }, ({ directory, environment }) => {
-    writeFiles(directory, { "volume/a.snap": packSnapshot(Buffer.alloc(2 << 20)) });
+    writeFiles(directory, { "volume/a.snap": packSnapshot(Buffer.alloc(2 << 20, '{"Size":1}')) });
 
     const args = ["-euc", readScript("snapshots/files.sh"), "sh", "list", `${directory}/volume`];
     const output = execFileSync("sh", args, { env: { ...environment, ...variables }, encoding: "utf8" });
