@@ -29,7 +29,7 @@ import { assertPipelinesAbsent, planPipelines, warnAboutInstallation, warnAboutU
 import { planProjectSetup } from "./project";
 import { ask, hasTerminal, InterruptedError } from "./prompt";
 import { connectToPulumi } from "./pulumi";
-import { renderStackFile } from "./render";
+import { renderStackFile, warnAboutInjection } from "./render";
 import { buildReport, formatFiles, formatReport, InitReport, listNextCommands, showWarnings } from "./report";
 
 /** @returns the exit code */
@@ -77,6 +77,7 @@ async function init(stack: string, options: InitOptions): Promise<InitReport> {
   const plan = await discover({ api, stack, datacenter, options, interactive, warn });
   validatePlan(plan);
   warnAboutPrivateEndpoint(plan, warn);
+  warnAboutInjection(plan.network, warn);
 
   const newStacks = stacks.map((newStack) => ({ ...newStack, environment: plan.environment }));
   const { pipelines: forge, offlinePreview } = options;
@@ -120,6 +121,7 @@ async function initAgentStack(ref: string, joinedRef: string, given: InitOptions
   const warn: Warn = (message) => void warnings.push(message);
   const plan = await discoverAgentStack(api, joined, options, interactive, warn);
   warnAboutPrivateEndpoint({ ...plan, context: options.context }, warn);
+  if (!("consul:agents" in joined.config)) warnAboutInjection(plan.network, warn);
 
   const render = (): string => renderAgentStackFile(plan.config, joined, serversStack);
   const args = {

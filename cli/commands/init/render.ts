@@ -2,10 +2,10 @@ import { canEncryptSystemDisk, offersZoneRedundantStorage } from "../../../lib/a
 import { appLabel } from "../../../lib/apps/injection";
 import { recommendedVersion } from "../../../lib/consul/versions/releases";
 import { parseMinorVersion } from "../../../lib/kubernetes/version";
-import { formatPortableDocsPath, formatSchemaComment } from "../../../lib/util/hints";
+import { formatDocsPath, formatPortableDocsPath, formatSchemaComment } from "../../../lib/util/hints";
 import { suggestRamPrefix } from "../../../settings/blocks/backups";
 import { chooseBucketName, chooseTimeZone } from "./defaults";
-import { Network, Plan, Server } from "./model";
+import { Network, Plan, Server, Warn } from "./model";
 import { NewStack } from "./names";
 import { quote, quoteList } from "./quote";
 
@@ -115,9 +115,23 @@ export function renderAgents({ network, context }: Pick<Plan, "network" | "conte
   ];
 }
 
-function renderInjection({ kubernetesVersion }: Network): string[] {
-  const minor = parseMinorVersion(kubernetesVersion);
-  if (minor === undefined || minor < minInjectionMinorVersion) return [];
+function supportsInjection({ kubernetesVersion }: Network): boolean {
+  return (parseMinorVersion(kubernetesVersion) ?? 0) >= minInjectionMinorVersion;
+}
+
+export function warnAboutInjection(network: Network, warn: Warn): void {
+  if (supportsInjection(network)) return;
+
+  warn(
+    `the label ${appLabel} will not connect pods, because that needs Kubernetes 1.${minInjectionMinorVersion}, and the ` +
+      `cluster has ${network.kubernetesVersion || "an unknown version"}. Connect them without the label ` +
+      `(${formatDocsPath("operations/applications.md#connect-without-the-label")}), or upgrade the cluster and set ` +
+      "consul:agents.injection.enabled to true",
+  );
+}
+
+function renderInjection(network: Network): string[] {
+  if (!supportsInjection(network)) return [];
 
   return [
     `# Connects a pod that has the label ${appLabel} (${formatPortableDocsPath("operations/applications.md#the-label")}).`,

@@ -49,6 +49,7 @@ describe("init", function () {
 
   function useRegion(...args: Parameters<typeof createAccount>): void {
     account = getFake().account = createAccount(...args);
+    getCluster().version = "1.36.1-aliyun.1";
 
     const server = `http://127.0.0.1:${(apiServer.address() as AddressInfo).port}`;
     getCluster().kubeconfig = JSON.stringify({
@@ -125,14 +126,17 @@ describe("init", function () {
     equal(withoutComments, /```yaml\n(config:[^]*?)```/.exec(readProjectFile("docs/reference/init.md"))?.[1]);
   });
 
-  it("enables the label only if the cluster is known to have Kubernetes 1.36 or later", async () => {
+  it("enables the label only if the cluster is known to have Kubernetes 1.36 or later, and otherwise says so", async () => {
     const enabled = { enabled: true };
     const versions = { "1.35.2-aliyun.1": undefined, "1.36.1-aliyun.1": enabled, "1.100.0": enabled, "": undefined };
 
     for (const [version, expected] of Object.entries(versions)) {
       getCluster().version = version;
-      await init();
+      const { warnings } = await init();
       deepEqual((readBlock("trial", "agents") as { injection?: object }).injection, expected, version);
+
+      const warning = `the label .* needs Kubernetes 1.36, and the cluster has ${version || "an unknown version"}. `;
+      match(warnings.join(), expected ? /^$/ : new RegExp(warning));
     }
   });
 
