@@ -27,7 +27,11 @@ export function ignoreInGit(directory: string, patterns: readonly string[]): voi
 
 /** Whether a directory is only for generated files. In any other, the user may want to commit the .gitignore. */
 function isDedicated(directory: string): boolean {
-  return basename(dirname(resolve(directory))) === ".local" || readdirSync(directory).length === 0;
+  return [directory, join(directory, "..")].some(isLocalFolder) || readdirSync(directory).length === 0;
+}
+
+function isLocalFolder(directory: string): boolean {
+  return basename(resolve(directory)) === ".local";
 }
 
 /** Ignores the files of a local cluster, including the directory of every node that has run there. */
@@ -36,6 +40,10 @@ export function ignoreClusterFiles(directory: string): void {
   const files = ["management-token", "ca.pem", "acl-objects/", "run.json", "control.json", "contents.json"];
 
   ignoreInGit(directory, [...stateFiles, ...files, ...nodes.map((name) => `${name}/`)]);
+
+  // The manual saves the output of `secret --env`, which has a token, beside the cluster.
+  const parent = dirname(resolve(directory));
+  if (isLocalFolder(parent)) ignoreInGit(parent, ["*.env"]);
 }
 
 /** Whether a directory was created for a node of a local cluster. */

@@ -34,10 +34,11 @@ describe("generated secrets in a user's git repository", () => {
     await cluster.stop();
   }
 
-  it("are ignored in a new directory, unlike files that the user adds later", async () => {
+  it("are ignored in a new directory, as is the tutorial's file of variables, unlike other files that the user adds later", async () => {
     await writeCluster(".local/cluster-local");
     await generateComposeProject(join(project, "docker"), "172.28.5");
     writeUserFile(".local/notes.md");
+    writeUserFile(".local/orders.env");
     writeUserFile("docker/compose.override.yaml");
 
     deepEqual(listUntrackedFiles(), [".local/notes.md", "docker/compose.override.yaml"]);

@@ -172,6 +172,25 @@ console.log([ConsulCluster, appAccess, consulOutputs].map(({ name }) => name).jo
     match(stdout, /^All checks passed/m);
   });
 
+  it("writes a local stack file that accepts the tutorial's application, and keeps it from then on", async () => {
+    const cwd = join(directory, "tutorial");
+    mkdirSync(cwd);
+    const stackFile = join(cwd, "Pulumi.local.yaml");
+    const tutorial = readFileSync(join(programDir, "docs/tutorials/local-cluster.md"), "utf8");
+    const apps = /```yaml\nconfig:\n([^`]+)/.exec(tutorial)?.[1] ?? "";
+    // The file is written before Consul is looked for, so no cluster has to start.
+    const start = () => runCli(cwd, ["start"], { CONSUL_BIN: join(cwd, "missing") });
+
+    match(start().stderr, /^Wrote Pulumi\.local\.yaml/m);
+    appendFileSync(stackFile, apps);
+    start();
+
+    ok(apps.includes("orders") && readFileSync(stackFile, "utf8").endsWith(apps));
+    const { binary } = await findConsul(getReleaseSettings(stackConfig("local")));
+    const { status, stdout, stderr } = runCli(cwd, ["start", "--check"], { CONSUL_BIN: binary });
+    equal(status, 0, stdout + stderr);
+  });
+
   it("has the syntax of the sources, and caches its compiled code", () => {
     const root = join(project, "node_modules/consul-alicloud");
     match(readFileSync(join(root, "dist/cli/framework/confirm.js"), "utf8"), /^ +using terminal = /m);

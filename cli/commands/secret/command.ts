@@ -4,7 +4,10 @@ import { resolveAndPrintStack, resolveStack, withDeploymentOptions, withStackArg
 import { formatEnvironment, formatSecret } from "./format";
 
 const examples = formatExamples(
-  ["consul-alicloud secret appTokens.billing --stack prod", "consul-alicloud secret local --env orders > orders.env"],
+  [
+    "consul-alicloud secret appTokens.billing --stack prod",
+    "consul-alicloud secret local --env orders > .local/orders.env",
+  ],
   "Exit code: 0 on success, otherwise 2.",
 );
 

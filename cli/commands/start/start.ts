@@ -1,3 +1,4 @@
+import { existsSync } from "fs";
 import { join } from "path";
 import { createLineLog } from "../../../lib/update/log";
 import { showProgress } from "../../framework/output";
@@ -9,8 +10,9 @@ import { serveSupervisor } from "../../local-cluster/control";
 import { prepareSupervisor } from "../../local-cluster/deployer";
 import { syncLocalPeers } from "../../local-cluster/peers";
 import { Cluster } from "../../local-cluster/supervisor";
+import { editStackFile } from "../../project/edit-stack-file";
 import { projectDir } from "../../project/paths";
-import { loadPlaintextConfig } from "../../project/stack-file";
+import { getStackFileName, loadPlaintextConfig } from "../../project/stack-file";
 import { formatWelcome, getOverview } from "./overview";
 import { createSmokeTests } from "./smoke-tests";
 import { runSteps } from "./steps";
@@ -36,6 +38,8 @@ export async function start(options: StartOptions): Promise<number> {
 
   const stack = trialConfig ? "local" : options.stack;
   const config = trialConfig ?? overrides;
+  if (stack === "local" && !check) copyBundledStackFile();
+
   const cluster = new Cluster({
     dir: options.dir ?? join(projectDir, ".local", check ? "check" : `cluster-${stack}`),
     stack,
@@ -69,6 +73,15 @@ export async function start(options: StartOptions): Promise<number> {
     console.error(`${signal}: stopping all nodes. Keys and data are kept in ${cluster.dir}`),
   );
   return typeof result === "number" ? result : exitCodeOnInterrupt;
+}
+
+/** Gives a project that has installed the package the stack file that the manual tells its user to edit. */
+function copyBundledStackFile(): void {
+  const fileName = getStackFileName("local");
+  if (existsSync(join(projectDir, fileName))) return;
+
+  editStackFile("local", []);
+  showProgress(`Wrote ${fileName}, which has the settings of the local cluster`);
 }
 
 /** Checks the cluster and stops it. Its directory is kept only if a check fails. */
