@@ -22,6 +22,11 @@ const coreReleases = ["7557ffd", previousRelease];
 /** Its state has a Job for the application's token. */
 const lastWithTokenJob = "c9c60663";
 
+/** Release 0.11.0, whose server keys outlive their CA. It is tested as thoroughly as the previous release, outside CI. */
+const lastWithLastingKeys = "4df27f7b";
+
+const recentReleases = [lastWithLastingKeys, previousRelease];
+
 /** The test of a broken state deploys it too. */
 const brokenByRefresh = "c228c951";
 
@@ -74,7 +79,7 @@ describe("upgrading a stack from an earlier release", function () {
       await project.expectSuccess(project.up);
 
       deepEqual(await readStateful(), before);
-      if (isWeeklyRun || coreReleases.includes(commit) || breakState) {
+      if (isWeeklyRun || [...coreReleases, ...recentReleases].includes(commit) || breakState) {
         await project.expectSuccess(`${project.up} --expect-no-changes`);
       }
       return drainLog(region);
@@ -84,7 +89,7 @@ describe("upgrading a stack from an earlier release", function () {
   }
 
   // test/e2e/upgrade.test.ts does this on real nodes, and runs `verify`.
-  for (const commit of [lastWithTokenJob, previousRelease]) {
+  for (const commit of [lastWithTokenJob, ...recentReleases]) {
     itBeforeRelease(
       `keeps everything stateful in the stack that \`init\` of ${commit} writes, unedited`,
       async function () {
@@ -117,7 +122,8 @@ describe("upgrading a stack from an earlier release", function () {
   for (const { commit, description } of releases) {
     const isCore = coreReleases.includes(commit);
     const itOutsideCi = commit === brokenByRefresh ? itWeekly : itBeforeRelease;
-    const [itOnEcs, itOnKubernetes] = isCore ? [it, it] : [itOutsideCi, itWeekly];
+    const itOnPods = recentReleases.includes(commit) ? itBeforeRelease : itWeekly;
+    const [itOnEcs, itOnKubernetes] = isCore ? [it, it] : [itOutsideCi, itOnPods];
 
     describe(`${commit}, ${description}`, () => {
       itOnEcs("keeps ECS instances, disks and keys, and restarts Consul at most once", async function () {
