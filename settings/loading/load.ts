@@ -5,7 +5,7 @@ import { parseDeployedSettings, parseSettings } from "./parse";
 import { addMissingSettings } from "./required";
 import { PlainSettings, schema, Settings } from "../schema";
 import { RunError } from "../validation";
-import { loadSdk } from "./sdk";
+import { getStackReference, loadSdk } from "./sdk";
 import { collectWarnings } from "../warnings/list";
 
 /** The config namespace of all settings, regardless of the project name. */
@@ -27,7 +27,7 @@ export function listStackWarnings(settings: Settings): string[] {
 
   return [
     ...describeMisplacedKeys(pulumi.getRootDirectory(), pulumi.getStack(), config),
-    ...collectWarnings(settings, config["alicloud:region"]),
+    ...collectWarnings(settings, config["alicloud:region"], { stack: getStackReference() }),
   ];
 }
 

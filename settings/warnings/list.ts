@@ -16,10 +16,10 @@ import { parseDuration } from "../blocks/values";
 export function collectWarnings(
   settings: Settings,
   region = "",
-  { hasExternalSettings }: Omit<MirrorUser, "settings"> = {},
+  { stack, hasExternalSettings }: Omit<MirrorUser, "settings"> = {},
 ): string[] {
   const { version, servers, agents, migration, downloadMirror, downloadSha256, imageRegistry } = settings;
-  const user = { settings, hasExternalSettings };
+  const user = { settings, stack, hasExternalSettings };
   const warnings: string[] = [];
 
   // Local servers listen only on loopback, so they are not exposed.
@@ -73,7 +73,7 @@ export function collectWarnings(
 
   warnings.push(
     ...collectGateWarnings(settings.gate),
-    ...collectProductionWarnings(settings),
+    ...collectProductionWarnings(settings, stack),
     ...collectAppWarnings(settings),
   );
   return [...warnings, ...collectCidrWarnings(settings), ...collectEncryptionWarnings(settings)];
@@ -95,7 +95,7 @@ function collectAddOnImageWarnings(user: MirrorUser, region: string): string[] {
 }
 
 /** Alerts belong to the stack that manages the servers. */
-function collectProductionWarnings({ environment, servers, alerts, monitoring }: Settings): string[] {
+function collectProductionWarnings({ environment, servers, alerts, monitoring }: Settings, stack = "STACK"): string[] {
   const managesServers = servers?.platform === "ecs" || servers?.platform === "kubernetes";
   if (environment !== "prod" || !managesServers) return [];
 
@@ -103,7 +103,7 @@ function collectProductionWarnings({ environment, servers, alerts, monitoring }:
   if (alerts === undefined && !monitoring?.rules) {
     warnings.push(
       servers.platform === "ecs"
-        ? `consul:alerts is not set, so this prod stack notifies nobody of a failure. Run \`pulumi config set -s STACK --secret --path consul:alerts.webhookUrl\` (${formatDocsPath("operations/alerts.md")})`
+        ? `consul:alerts is not set, so this prod stack notifies nobody of a failure. Run \`pulumi config set -s ${stack} --secret --path consul:alerts.webhookUrl\` (${formatDocsPath("operations/alerts.md")})`
         : `consul:monitoring installs no alert rules, so this prod stack notifies nobody of a failure. Enable them (${formatDocsPath("operations/monitoring.md")})`,
     );
   }

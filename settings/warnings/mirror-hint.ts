@@ -6,17 +6,19 @@ import type { Settings } from "../schema";
 
 export interface MirrorUser {
   readonly settings: Settings;
+  /** As a suggested command must name it. */
+  readonly stack?: string | undefined;
   /** Whether the settings are in the user's own program, or may come from Pulumi ESC. */
   readonly hasExternalSettings?: boolean | undefined;
 }
 
 /** Completes a sentence such as "Copy Consul with". */
 export function formatReleaseMirrorHint(
-  { settings: { version, servers }, hasExternalSettings }: MirrorUser,
+  { settings: { version, servers }, stack, hasExternalSettings }: MirrorUser,
   region: string,
   to = "oss://BUCKET/consul",
 ): string {
-  if (!hasExternalSettings) return formatForStackFile(`--to ${to}`);
+  if (!hasExternalSettings) return formatForStackFile(`--to ${to}`, stack);
 
   const flags = `--version ${version} --to ${to} --region ${region}`;
   const architectures = servers?.platform === "ecs" ? listServerArchitectures(servers) : ["amd64"];
@@ -27,8 +29,12 @@ export function formatReleaseMirrorHint(
 }
 
 /** Completes a sentence such as "Copy the images with". */
-export function formatImageMirrorHint({ settings: { version, agents }, hasExternalSettings }: MirrorUser): string {
-  if (!hasExternalSettings) return formatForStackFile("--image REGISTRY");
+export function formatImageMirrorHint({
+  settings: { version, agents },
+  stack,
+  hasExternalSettings,
+}: MirrorUser): string {
+  if (!hasExternalSettings) return formatForStackFile("--image REGISTRY", stack);
 
   const addOnFlags = (["cache", "controller"] as const)
     .filter((name) => agents?.platform === "kubernetes" && agents[name].enabled)
@@ -36,8 +42,8 @@ export function formatImageMirrorHint({ settings: { version, agents }, hasExtern
   return formatForManualEdit([`--version ${version} --image REGISTRY`, ...addOnFlags].join(" "));
 }
 
-function formatForStackFile(flags: string): string {
-  return `\`${formatCommand("mirror", `--stack STACK ${flags}`)}\``;
+function formatForStackFile(flags: string, stack = "STACK"): string {
+  return `\`${formatCommand("mirror", `--stack ${stack} ${flags}`)}\``;
 }
 
 function formatForManualEdit(...runs: string[]): string {

@@ -7,6 +7,7 @@ import { endRunOnInterrupt } from "../../components/pulumi/process";
 import { getRun } from "../../components/pulumi/run";
 import { clusterComponentType } from "../../lib/state/resource-names";
 import { parseSettings } from "../../settings";
+import { getStackReference } from "../../settings/loading/sdk";
 import { collectWarnings } from "../../settings/warnings/list";
 import { createConsulStack } from "../consul";
 import { ConsulOutputs, secretOutputs } from "../outputs";
@@ -70,7 +71,7 @@ function createChildren(
 
   const region = pulumi.runtime.allConfig()["alicloud:region"];
   const settings = parseWithOutputs({ ...args }, (plainArgs) => parseSettings(plainArgs, undefined, region));
-  const warnings = collectWarnings(settings, region, { hasExternalSettings: true });
+  const warnings = collectWarnings(settings, region, { stack: getStackReference(), hasExternalSettings: true });
   // A message about a resource that is never registered would hold up those of every later run in this process.
   component.urn.apply(() => warnings.forEach((warning) => void pulumi.log.warn(warning, component)));
   notifyClusterObserver({ name, settings, component });

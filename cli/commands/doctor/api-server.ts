@@ -55,7 +55,7 @@ export async function checkApiServer(
     const resources = await listResources(stack, settings);
     const { ackClusterId } = cluster;
     const listPools = cloud && ackClusterId ? () => listNodePools(createCloudApi(cloud), ackClusterId) : undefined;
-    const checked = { settings, unusable, resources, hasExternalSettings, directory, listNodePools: listPools };
+    const checked = { settings, unusable, resources, stack, hasExternalSettings, directory, listNodePools: listPools };
     const checks = await checkKubernetes(checked, access);
     if (!pull) return checks;
 

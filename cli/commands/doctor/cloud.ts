@@ -47,7 +47,7 @@ export interface CloudResults {
 
 /** Runs the checks that apply to the stack, concurrently. */
 export async function checkCloud(
-  { settings, unusable, directory, cloud, hasExternalSettings }: Omit<PlannedStack, "findings" | "secrets">,
+  { settings, unusable, directory, cloud, stack, hasExternalSettings }: Omit<PlannedStack, "findings" | "secrets">,
   skip: readonly string[],
   kubeContext?: string,
 ): Promise<CloudResults> {
@@ -70,6 +70,7 @@ export async function checkCloud(
     settings,
     unusable,
     directory,
+    stack,
     hasExternalSettings,
     kubeContext,
     cloud,

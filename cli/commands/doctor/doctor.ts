@@ -56,7 +56,7 @@ export async function runDoctor(
   // The stand-in for an encrypted value may look like an example.
   for (const path of unusable.keys()) placeholders.delete(path);
   for (const path of placeholders.keys()) unusable.set(path, "placeholder");
-  const target = { ...original, unusable };
+  const target = { ...original, stack, unusable };
 
   const [cloud, kubernetes, imageTags] = await Promise.all([
     checkCloud(target, skip, context),

@@ -4,7 +4,7 @@ import type { MirrorUser } from "../../../settings/warnings/mirror-hint";
 import type { Finding } from "../../report/finding";
 
 /** What a stack is about to deploy, as far as that can be determined. */
-export interface PlannedStack extends Pick<MirrorUser, "hasExternalSettings"> {
+export interface PlannedStack extends Pick<MirrorUser, "stack" | "hasExternalSettings"> {
   /** Undefined if no setting can be used. */
   readonly settings: PlainSettings | undefined;
   /** Undefined if some of the provider's configuration could not be read. Another account might be checked then. */

@@ -15,13 +15,14 @@ const dataFlag = /^--?(?:rules|config|filter|filename|from-token|kubernetes-ca-c
 
 /** The options that say where the command runs, and with which token. */
 export interface Placement {
+  readonly stack?: string | undefined;
   readonly server?: string | undefined;
   readonly node?: string | undefined;
   readonly asService?: string | undefined;
 }
 
 /** Parses `[STACK] [--] consul ARGUMENT...`. */
-export function parseCommandLine(words: readonly string[], { server, node, asService }: Placement): CommandLine {
+export function parseCommandLine(words: readonly string[], { stack, server, node, asService }: Placement): CommandLine {
   const hasStack = words[0] !== "consul";
   const [program, ...args] = hasStack ? words.slice(words[1] === "--" ? 2 : 1) : words;
 
@@ -36,7 +37,9 @@ export function parseCommandLine(words: readonly string[], { server, node, asSer
   }
   // Its list needs agent:read and service:read, which the tokens of --node lack.
   if (args[0] === "maint" && args.length === 1 && server === undefined) {
-    throw new UsageError(`to list what is in maintenance mode, run \`${formatCommand("status", "--stack STACK")}\``);
+    throw new UsageError(
+      `to list what is in maintenance mode, run \`${formatCommand("status", hasStack ? words[0] : stack)}\``,
+    );
   }
   if (args[0] === "maint" && (server ?? node) === undefined && !args.some((arg) => /^--?h(elp)?$/.test(arg))) {
     throw new UsageError(

@@ -21,11 +21,11 @@ const examples: readonly (readonly [path: RegExp, value: RegExp])[] = [
 /** Settings that hold a user's own data, in which anything can occur. */
 const freeFormSettings = /^(secretKeys|contentsSecrets)\b|\.(extraConfig|tags|\w*[aA]nnotations)\b/;
 
-export function checkSettings({ settings, findings, hasExternalSettings }: PlannedStack): Finding[] {
+export function checkSettings({ settings, findings, stack, hasExternalSettings }: PlannedStack): Finding[] {
   if (settings === undefined) return [...findings];
 
   // The disk-encryption check knows whether a server exists, so it reports unsupported zones itself.
-  const warnings = collectWarnings(settings, settings.region, { hasExternalSettings }).filter(
+  const warnings = collectWarnings(settings, settings.region, { stack, hasExternalSettings }).filter(
     (line) => !/^consul:servers\S*\.zone /.test(line),
   );
   return [...findings, ...warnings.map((warning) => warn(...splitWarning(warning))), ...checkRegistryLogin(settings)];

@@ -19,7 +19,7 @@ describe("the Docker Hub warning for mainland China", () => {
       ...overrides,
       servers: { platform: "ecs", instanceType: "ecs.g7.large", nodes: [{}], allowedCidrs: { nodes: [], api: [] } },
     };
-    return collectWarnings(settings as unknown as Settings, "cn-hangzhou", { hasExternalSettings });
+    return collectWarnings(settings as unknown as Settings, "cn-hangzhou", { stack: "acme/prod", hasExternalSettings });
   }
 
   it("is not shown for a Kubernetes cluster in which the stack runs no pod", () => {
@@ -35,8 +35,8 @@ describe("the Docker Hub warning for mainland China", () => {
     const listFlags = (warnings: string[]) => warnings.map((warning) => /mirror -- (.*?)`/.exec(warning)?.[1]);
 
     deepEqual(listFlags(getWarnings(overrides)), [
-      "--stack STACK --to oss://BUCKET/consul",
-      "--stack STACK --image REGISTRY",
+      "--stack acme/prod --to oss://BUCKET/consul",
+      "--stack acme/prod --image REGISTRY",
     ]);
     deepEqual(listFlags(getWarnings(overrides, true)), [
       `--version ${recommendedVersion} --to oss://BUCKET/consul --region cn-hangzhou`,

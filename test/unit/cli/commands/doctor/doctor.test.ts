@@ -71,6 +71,18 @@ describe("doctor", function () {
     ...new Set(checks.filter(({ status }) => status === (wanted ?? status)).map(({ id }) => id)),
   ];
 
+  it("names the stack in the commands that it suggests", async () => {
+    useAccount(createAccount("cn-hangzhou"));
+    account.snatEntries = [];
+
+    const { checks } = await doctor({ ...settings, environment: "prod" });
+    const stackNames = checks.flatMap(({ id, fix = "" }) =>
+      [...fix.matchAll(/ (?:-s|--stack) (\S+)/g)].map(([, name]) => `${id}: ${name}`),
+    );
+
+    deepEqual(new Set(stackNames), new Set(["settings: trial", "download: trial"]));
+  });
+
   describe("on a standby with the datacenter name of a stack in another region", () => {
     const policy = JSON.stringify({ Statement: [{ Resource: ["acs:oss:*:*:primary-snapshots/consul/*"] }] });
     const check = async (backups: object) =>

@@ -28,8 +28,10 @@ describe("the command line of exec", () => {
 
   it("points to status for the list of maint, which no token of --node may read", () => {
     for (const placement of [{}, { node: "a" }, { node: "a", asService: "orders" }]) {
-      throws(() => parseCommandLine(["consul", "maint"], placement), /run `npm run status -- --stack STACK`/);
+      throws(() => parseCommandLine(["consul", "maint"], placement), /run `npm run status`/);
     }
+    throws(() => parseCommandLine(["consul", "maint"], { stack: "prod" }), /run `npm run status -- prod`/);
+    throws(() => parseCommandLine(["dev", "consul", "maint"], {}), /run `npm run status -- dev`/);
     deepEqual(parseCommandLine(["consul", "maint"], { server: "a" }).args, ["maint"]);
   });
 
