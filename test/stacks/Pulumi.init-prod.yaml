@@ -45,7 +45,7 @@ config:
     # Takes dead and terminating pods out of discovery (docs/reference/controller.md).
     controller:
       enabled: true
-  # Applications on Spring Cloud Consul before 3.1.3 need http-check, here or in their consul:apps entry.
+  # Applications on Spring Cloud Consul before 4.0 need http-check, here or in their consul:apps entry.
   # See docs/reference/spring.md.
   consul:springDiscovery: heartbeat
   # Snapshots on the servers' disks, and in a bucket that the stack creates.

@@ -109,7 +109,7 @@ export function renderAgents({ network, context }: Pick<Plan, "network" | "conte
     "  controller:",
     "    enabled: true",
     ...indent(renderInjection(network)),
-    "# Applications on Spring Cloud Consul before 3.1.3 need http-check, here or in their consul:apps entry.",
+    "# Applications on Spring Cloud Consul before 4.0 need http-check, here or in their consul:apps entry.",
     `# See ${formatPortableDocsPath("reference/spring.md")}.`,
     "consul:springDiscovery: heartbeat",
   ];
