@@ -129,4 +129,25 @@ describe("recover, interrupted and resumed after the lost servers have returned 
     await resume();
     await expectOneCluster("replay", keys);
   });
+
+  // Either side can overwrite the other's log before the command runs again, so this test comes last.
+  itBeforeRelease("reports no success if a survivor that was cut off lacks the returned servers' writes", async () => {
+    await loseServers();
+    const command = start(...recover);
+    await command.waitForOutput(/Step 5 of/);
+    command.child.kill("SIGINT");
+    await command.result;
+
+    const { nodes } = JSON.parse(local.readFile("run.json")) as { nodes: Record<string, { pid: number }> };
+    const pid = nodes[survivor]?.pid ?? NaN;
+    process.kill(pid, "SIGSTOP");
+    const keys = await returnServers()
+      .then(() => writeKeys("cut-off"))
+      .finally(() => process.kill(pid, "SIGCONT"));
+
+    const { status, stderr } = await resume();
+
+    if (status === 0 || stderr.includes("replace")) await expectOneCluster("cut-off", keys);
+    else match(stderr, /quorum-lost\.md/);
+  });
 });

@@ -1,7 +1,6 @@
 import { deepEqual, equal, notEqual, ok, rejects } from "assert/strict";
 import { ChildProcess, spawn, spawnSync } from "child_process";
-import { once } from "events";
-import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync } from "fs";
+import { existsSync, readFileSync, rmSync, symlinkSync } from "fs";
 import { access, readFile, writeFile } from "fs/promises";
 import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
@@ -10,38 +9,25 @@ import { eventually } from "../support/harness/health";
 import { ports } from "../../lib/consul/config/node-config";
 import { readScript } from "../../lib/consul/scripts";
 import { useCluster } from "../support/local/cluster";
-
-const unshareArgs = ["--map-root-user", "--mount"];
+import { createSmallDisk, skipWithoutSmallDisks } from "../support/local/small-disk";
+import { useCleanups } from "../support/runner/cleanup";
 
 // The tests share one cluster and depend on their order. test/system/machines.test.ts covers the systemd units.
 describe("the watchdog of a server whose disk is full", function () {
   this.timeout(600_000);
   before(function () {
-    if (spawnSync("unshare", [...unshareArgs, "true"]).status !== 0) {
-      console.error("skipped: a small file system requires unshare and permission to create a mount namespace");
-      this.skip();
-    }
+    skipWithoutSmallDisks(this);
   });
   const cluster = useCluster();
   const { tempDir: directory } = cluster;
   const [survivor, peer, victim] = ["server-1", "server-2", "server-3"];
+  const defer = useCleanups();
   const children: ChildProcess[] = [];
 
   const getMarker = (name: string) => join(directory, `${name}.stopped`);
   const getDataDir = (name: string) => join(cluster.dir, name, "data");
   const listRunning = () => [survivor, peer, victim].filter((name) => cluster.pid(name) !== undefined);
   const readStale = (name: string) => cluster.api(name).get<string>("kv/address?raw&stale");
-
-  /** Mounts a file system that is larger than a segment of Raft's log, in a namespace that ends with this process. */
-  async function createSmallDisk(): Promise<string> {
-    const mountPoint = join(directory, "disk");
-    mkdirSync(mountPoint);
-    const script = 'mount -t tmpfs -o size=256m tmpfs "$0" && echo mounted && exec cat';
-    const holder = spawn("unshare", [...unshareArgs, "sh", "-c", script, mountPoint], { detached: true });
-    children.push(holder);
-    await once(holder.stdout, "data");
-    return `/proc/${holder.pid ?? 0}/root${mountPoint}`;
-  }
 
   function startWatchdog(name: string, marker = getMarker(name)): void {
     const { address, files } = cluster.node(name);
@@ -56,7 +42,8 @@ describe("the watchdog of a server whose disk is full", function () {
   }
 
   before(async function () {
-    const disk = await createSmallDisk();
+    const { path: disk, remove } = await createSmallDisk(join(directory, "disk"));
+    defer(remove);
     await cluster.stopNode(victim);
     equal(spawnSync("cp", ["-a", `${getDataDir(victim)}/.`, disk]).status, 0);
     rmSync(getDataDir(victim), { recursive: true });

@@ -11,7 +11,7 @@ import type { Deployment } from "../../deployment/deployment";
 import { showProgress } from "../../framework/output";
 import { queryConsistency } from "../../health/cluster/consistency";
 import type { Step } from "../../operation/steps";
-import { assess, assignRoles, listNames, Server, withRole } from "./assess";
+import { assess, assignRoles, isSplit, listNames, Server, withRole } from "./assess";
 import { installCredentials, revokeAgentTokens, revokeManagementTokens } from "./credentials";
 import { inspectServers } from "./inspect";
 import { formatRaftPeers } from "./report";
@@ -61,7 +61,8 @@ export function createRecoverySteps(
       actions: [listNames(survivors)],
       run: async () => {
         await prepare(survivors, "copy");
-        await prepare(reset, "mark");
+        // Once the servers are stopped, a second run could not tell that their logs have different histories.
+        await prepare(reset, isSplit(servers) ? "set-aside" : "mark", backup);
         if (newerSnapshot !== undefined) await prepare(survivors, "note-snapshot", newerSnapshot);
       },
     },
@@ -143,7 +144,12 @@ function createFinalSteps(deployment: Deployment, changed: readonly Server[], cr
           const hosts = await Promise.all(changed.map(({ name }) => findHost(deployment.servers, name)));
           await revokeTokens(deployment, credentials, hosts);
         });
-        await waitUntilServersAgree(deployment, signal);
+        await retryWithProgress(
+          () => compareServers(deployment),
+          agreementTimeoutMinutes,
+          signal,
+          (reason) => `${reason} (see ${formatDocsPath("runbooks/quorum-lost.md#if-a-lost-server-returns")}).`,
+        );
         await forEachServer(changed, (name) => runFinishScript(deployment, name, "complete"));
       },
     },
@@ -210,20 +216,15 @@ async function assertNoneHasReturned(
 }
 
 /** A server with a leader can still have other peers or data than the rest, if lost servers have returned. */
-function waitUntilServersAgree(deployment: Deployment, signal: AbortSignal): Promise<void> {
-  const compare = async (): Promise<void> => {
-    const members = (await inspectServers(deployment)).filter(({ report }) => formatRaftPeers(report) !== "");
-    if (new Set(members.map(({ report }) => formatRaftPeers(report))).size > 1) {
-      const lists = members.map(({ name, report }) => `${name} has ${formatRaftPeers(report)}`);
-      throw new Error(`the servers have different Raft peers: ${lists.join("; ")}`);
-    }
+export async function compareServers(deployment: Deployment): Promise<void> {
+  const members = (await inspectServers(deployment)).filter(({ report }) => formatRaftPeers(report) !== "");
+  if (new Set(members.map(({ report }) => formatRaftPeers(report))).size > 1) {
+    const lists = members.map(({ name, report }) => `${name} has ${formatRaftPeers(report)}`);
+    throw new Error(`the servers have different Raft peers: ${lists.join("; ")}`);
+  }
 
-    const { conflicts } = await queryConsistency(deployment.servers, members);
-    if (conflicts.length > 0) throw new Error(conflicts.join("; "));
-  };
-  const runbook = formatDocsPath("runbooks/quorum-lost.md#if-a-lost-server-returns");
-
-  return retryWithProgress(compare, agreementTimeoutMinutes, signal, (reason) => `${reason} (see ${runbook}).`);
+  const { conflicts } = await queryConsistency(deployment.servers, members);
+  if (conflicts.length > 0) throw new Error(conflicts.join("; "));
 }
 
 function waitForLeader(deployment: Deployment, servers: readonly Server[], signal: AbortSignal): Promise<void> {

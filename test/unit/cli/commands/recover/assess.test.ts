@@ -65,6 +65,28 @@ describe("recover: the decision to force quorum", () => {
     equal(getAction([leading(1), gone(2), gone(3)]), "finish");
   });
 
+  describe("after an interrupted run, if the lost servers have returned and elected a leader", () => {
+    const following = { leader: getAddress(2), peers };
+    const withSurvivor = (changes: Partial<ServerReport>): Observation[] => [
+      running(1, { isPending: true, raft: undefined, ...changes }),
+      ...[2, 3].map((n) => running(n, { raft: following })),
+    ];
+
+    it("starts a survivor whose Raft data is unchanged", () => {
+      equal(getAction(withSurvivor({}), ["s2", "s3"]), "finish");
+    });
+
+    it("refuses while the survivor may be a quorum by itself, and names the repair", () => {
+      for (const raft of [undefined, { ...following, peers: [getAddress(1)] }]) {
+        match(getReasons(withSurvivor({ isForced: true, raft })), /Do not start s1 .* replace s1 --stack prod`/);
+      }
+    });
+
+    it("finishes once the survivor has the leader's peers", () => {
+      equal(getAction(withSurvivor({ isForced: true, raft: { ...following, peers: peers.toReversed() } })), "finish");
+    });
+  });
+
   it("ends a split if the returned side is declared lost, although its log is more recent", () => {
     const survivor = running(1, { raft: { leader: getAddress(1), peers: [getAddress(1)] } });
     const returned = [2, 3].map((n) =>

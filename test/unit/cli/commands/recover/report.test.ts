@@ -9,6 +9,15 @@ describe("recover: a server's report", () => {
     equal(parseReport("raft-kib 40\nfree-kib 900\nid \n", "").raft, undefined);
   });
 
+  it("counts a server as forced unless the interrupted run has left its data unchanged", () => {
+    const isForced = (output: string): boolean => parseReport(output, "").isForced;
+
+    deepEqual(
+      { untouched: isForced(""), stopped: isForced("pending \nunchanged yes\n"), changed: isForced("pending \n") },
+      { untouched: false, stopped: false, changed: true },
+    );
+  });
+
   it("takes the last entry from the snapshot if the log is empty", () => {
     deepEqual(parseReport("entry 0 0\nentry 4 90\n", "").lastEntry, { term: 4, index: 90 });
     deepEqual(parseReport("entry 5 95\nentry 4 90\n", "").lastEntry, { term: 5, index: 95 });
