@@ -49,6 +49,18 @@ export function getGenerations({ gossip, certificates, tokens }: CredentialSetti
   };
 }
 
+/** @returns the arguments of `rotate` for each credential whose previous generation is still valid */
+export function listUnfinishedRotations({ gossip, ca, managementToken, appTokens }: Generations): string[] {
+  const keepsPrevious = (token?: TokenGeneration): boolean => token?.keepsPrevious === true && token.generation > 1;
+
+  return [
+    ...(ca?.others.length ? ["ca"] : []),
+    ...(keepsPrevious(managementToken) ? ["management-token"] : []),
+    ...(gossip?.others.length ? ["gossip"] : []),
+    ...(Object.values(appTokens).some(keepsPrevious) ? ["app-tokens"] : []),
+  ];
+}
+
 export function findReverts(settings: CredentialSettings, deployed: Generations | undefined): Revert[] {
   if (deployed === undefined) return [];
 
@@ -158,7 +170,13 @@ function findAppTokenReverts({ apps = [] }: CredentialSettings, { appTokens }: G
     if (!deployed.keepsPrevious) {
       edits.push({ path: ["apps", index, "revokedGeneration"], value: deployed.generation - 1 });
     }
-    return [{ credential: `the token of ${name}`, edits, isRollback: false }];
+    return [
+      {
+        credential: `the token of ${name}`,
+        edits: edits.map((edit) => ({ ...edit, itemName: name })),
+        isRollback: false,
+      },
+    ];
   });
 }
 

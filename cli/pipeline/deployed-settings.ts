@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from "util";
 import type { PulumiOptions } from "../../lib/util/pulumi-cli";
 import { addMissingSettings } from "../../settings/loading/required";
 import { ConfigValues, queryPulumi, readConfigValues } from "../deployment/pulumi";
-import { targetGenerationsKey } from "../project/stack-file";
+import { handOverKey, targetGenerationsKey } from "../project/stack-file";
 import { findLastDeployment, listHistoryArgs, parseUpdates, Update, versionKeys } from "./history";
 
 /**
@@ -33,9 +33,9 @@ function compareSettings({ config: deployed, startedBy }: Update, committed: Con
   const isProviderCredential = (key: string) =>
     !["consul", project].includes(key.split(":")[0] ?? "") && deployed[key]?.secret && committed[key]?.secret;
 
-  // `rotate all` removes its record after its last update.
+  // `rotate` removes its records after its last update.
   const keys = Object.keys({ ...deployed, ...committed })
-    .filter((key) => key !== targetGenerationsKey)
+    .filter((key) => key !== targetGenerationsKey && key !== handOverKey)
     .sort();
   return keys.filter((key) => differs(key) && !isOverride(key) && !isProviderCredential(key));
 }

@@ -14,13 +14,15 @@ export interface Edit {
   readonly path: readonly [setting: string, ...Path];
   /** Undefined removes the key or list item. */
   readonly value: unknown;
+  /** Shown in place of the index in the path. */
+  readonly itemName?: string;
 }
 
 type Tree = Record<string | number, unknown>;
 
-/** Such as `set apps[0].tokenGeneration to 2`. */
-export function formatEdit({ path, value }: Edit): string {
-  const name = path.map((key) => (typeof key === "number" ? `[${key}]` : `.${key}`)).join("");
+/** Such as `set apps[orders].tokenGeneration to 2`. */
+export function formatEdit({ path, value, itemName }: Edit): string {
+  const name = path.map((key) => (typeof key === "number" ? `[${itemName ?? key}]` : `.${key}`)).join("");
   return value === undefined ? `remove ${name.slice(1)}` : `set ${name.slice(1)} to ${formatInline(value)}`;
 }
 

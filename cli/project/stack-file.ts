@@ -51,6 +51,9 @@ export const contentsSettings: readonly string[] = [
 /** While `rotate all` is unfinished, the generations that it has to reach. The program does not read this key. */
 export const targetGenerationsKey = "consul-alicloud:rotateAll";
 
+/** Set until `rotate` has told the user to hand over new tokens. The program does not read this key either. */
+export const handOverKey = "consul-alicloud:handOver";
+
 /** Unlike `readProject`, this does not fall back to the package's own file. */
 export function hasProjectFile(directory = projectDir): boolean {
   return findProjectFile(directory) !== undefined;

@@ -200,7 +200,7 @@ describe("two stacks on Pulumi Cloud, in another organization than the user's de
     const outputs = await project.expectSuccess("pulumi stack output readme && pulumi stack output verify");
 
     doesNotMatch(outputs, unqualifiedCommand);
-    match(outputs, /Edit `Pulumi\.prod-servers\.yaml`, then `pulumi up -s acme\/prod-servers`/);
+    match(outputs, /Edit `Pulumi\.prod-servers\.yaml`, then `pulumi up -s acme\/prod-servers /);
     match(outputs, /consul-alicloud verify acme\/prod-servers/);
   });
 
@@ -318,7 +318,7 @@ describe("two stacks on Pulumi Cloud, in another organization than the user's de
         text,
         /cannot edit consul:apps, because it comes from Pulumi ESC\. .* Move it to Pulumi\.prod-agents\.yaml/,
       );
-      match(text, /set apps\[\d\]\.tokenGeneration to 2\n[^]*set apps\[\d\]\.revokedGeneration to 1\n/);
+      match(text, /set apps\[\w+\]\.tokenGeneration to 2\n[^]*set apps\[\w+\]\.revokedGeneration to 1\n/);
     });
   }
 

@@ -121,7 +121,7 @@ describe("rotate, with separate stacks for servers and agents", function () {
     match(first.stdout, /Both tokens are valid now\. Give billing its new token from .* --stack prod-agents/);
     const { steps } = JSON.parse(second.stdout) as { steps: { actions: string[] }[] };
     deepEqual(steps.at(-1)?.actions, [
-      "Pulumi.prod-agents.yaml: set apps[0].revokedGeneration to 1",
+      "Pulumi.prod-agents.yaml: set apps[billing].revokedGeneration to 1",
       "deploy prod-agents",
     ]);
   });

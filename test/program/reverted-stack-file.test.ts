@@ -90,7 +90,10 @@ describe("a stack file that is older than the Pulumi state", function () {
     [
       "token of an application",
       [app({}), app({ tokenGeneration: 2 }), app({ tokenGeneration: 2, revokedGeneration: 1 })],
-      ["set apps[1].tokenGeneration to 2, set apps[1].revokedGeneration to 1", "set apps[1].revokedGeneration to 1"],
+      [
+        "set apps[orders].tokenGeneration to 2, set apps[orders].revokedGeneration to 1",
+        "set apps[orders].revokedGeneration to 1",
+      ],
     ],
   ];
 

@@ -16,7 +16,7 @@ export interface MaintenanceOutputs {
   readonly consulVersion: string;
 }
 
-type DueSettings = Pick<Settings, "version" | "certificates" | "gossip" | "servers" | "serversStack">;
+type DueSettings = Pick<Settings, "version" | "certificates" | "gossip" | "tokens" | "servers" | "serversStack">;
 
 const dayMs = 86_400_000;
 
@@ -30,7 +30,7 @@ export function listDueItems(
   now: Date,
   patchBlocker?: string,
 ): DueItem[] {
-  const { version, certificates, gossip, servers, serversStack } = stack.settings;
+  const { version, certificates, gossip, tokens, servers, serversStack } = stack.settings;
   const items = listDueUpgrades(version, outputs.consulVersion, patchBlocker);
 
   // Certificates and keys are rotated by whoever manages the servers.
@@ -65,6 +65,11 @@ export function listDueItems(
     items.push({ ...fail(`the gossip key was due for rotation on ${gossipKey}`, rotateGossip), by: "person" });
   }
 
+  if (tokens.keepOldManagementToken && tokens.managementGeneration > 1) {
+    const message = "a management token rotation is in progress, so the old token is still valid";
+    items.push({ ...fail(message, suggestRotation("management-token", stack)), by: "person" });
+  }
+
   return items;
 }
 
@@ -88,7 +93,7 @@ export function isPatchUpgrade(desiredVersion: string, deployedVersion: string):
 }
 
 /** The command also finishes a rotation that was started by editing the stack file. */
-function suggestRotation(credential: "ca" | "gossip", stack: StackIdentity): string {
+function suggestRotation(credential: "ca" | "gossip" | "management-token", stack: StackIdentity): string {
   const command = formatCommand("rotate", `${credential} ${formatStackOptions(stack)}`);
   return `run \`${command}\` (${formatDocsPath("operations/rotate.md")})`;
 }

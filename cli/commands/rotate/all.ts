@@ -7,6 +7,7 @@ import type { DeployTargets } from "../../operation/targets";
 import { parseConfigValue, targetGenerationsKey } from "../../project/stack-file";
 import { listAppRotations } from "./app-token";
 import { mergeApps } from "./app-tokens";
+import { clusterCredentials } from "./credentials";
 import { inspectManagementToken } from "./management-token";
 import { isNewRotation, Rotation } from "./phases";
 import { inspectClusterCredential, Subject } from "./subject";
@@ -26,12 +27,6 @@ interface Candidate {
   /** The arguments of `rotate` for this credential alone. */
   readonly args: string;
 }
-
-/**
- * No old credential may reveal a new one. A server's key lets its holder join Raft, which has the management token. That
- * token can read all other tokens, and the gossip keys.
- */
-const clusterCredentials = ["ca", "management-token", "agent-token", "gossip"] as const;
 
 /** @throws if a new run finds another rotation under way, whose new credential may have leaked too */
 export async function inspectAll(targets: DeployTargets): Promise<RemainingRotations> {

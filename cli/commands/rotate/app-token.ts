@@ -15,6 +15,7 @@ import type { Deployment } from "../../deployment/deployment";
 import { formatReference } from "../../deployment/hints";
 import { showProgress } from "../../framework/output";
 import type { DeployTarget } from "../../operation/targets";
+import { handOverKey } from "../../project/stack-file";
 import { planAppTokenRotation, Rotation } from "./phases";
 import type { Subject } from "./subject";
 
@@ -26,7 +27,7 @@ export interface AppRotation {
   readonly index: number;
   /** Whether another generation than the one in the settings is deployed. */
   readonly isPending: boolean;
-  /** Whether the generation in the settings is deployed. */
+  /** Whether the generation in the settings is deployed, and the user has been told to hand it over. */
   readonly isIssued: boolean;
   readonly rotation: Rotation;
 }
@@ -52,6 +53,7 @@ export async function listAppRotations(target: DeployTarget): Promise<AppRotatio
   const access = getAccessName(target.deployment.component);
   const resources = apps.length === 0 ? [] : await target.deployer.listResourceNames();
   const byStem = Map.groupBy(resources, (resource) => resource.replace(/\d+$/, ""));
+  const isInterrupted = apps.some(keepsPreviousToken) && (await wasIssuingInterrupted(target));
 
   return apps.map((app, index) => {
     const getName = (generation: number): string => getHolderTokenName(access, app.name, generation);
@@ -59,9 +61,19 @@ export async function listAppRotations(target: DeployTarget): Promise<AppRotatio
     const deployed = candidates.flatMap((resource) => parseGeneration(resource, getName) ?? []);
 
     const isPending = deployed.some((generation) => generation !== app.tokenGeneration);
-    const isIssued = deployed.includes(app.tokenGeneration);
+    const isIssued = deployed.includes(app.tokenGeneration) && !(isInterrupted && keepsPreviousToken(app));
     return { target, app, index, isPending, isIssued, rotation: planAppTokenRotation(app, index, isPending) };
   });
+}
+
+function keepsPreviousToken(app: AppRotation["app"]): boolean {
+  return app.tokenGeneration > 1 && !revokesPreviousToken(app);
+}
+
+/** An update creates a token's secret first. If the update then fails, the outputs lack the token, and Consul may. */
+async function wasIssuingInterrupted({ deployment, deployer }: DeployTarget): Promise<boolean> {
+  if (deployment.component !== undefined) return false;
+  return deployment.pulumiConfig?.[handOverKey] !== undefined || deployer.hasChanges();
 }
 
 export async function describeAppToken(

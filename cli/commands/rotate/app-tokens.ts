@@ -31,7 +31,7 @@ export async function mergeApps(target: DeployTarget, apps: readonly AppRotation
   const restarts = subjects.flatMap(({ switchClients }) =>
     switchClients && "run" in switchClients ? switchClients : [],
   );
-  const instruction = subjects.flatMap(listInstruction).join(". ");
+  const instruction = subjects.flatMap(listInstruction).join(".\n");
 
   const name = `the tokens of ${formatNames(apps.map(({ app }) => app.name))} in ${target.deployment.name}`;
   const targets = [target] as const;
@@ -45,7 +45,7 @@ export async function mergeApps(target: DeployTarget, apps: readonly AppRotation
   const phases = subjects.flatMap((subject) =>
     listInstruction(subject).length > 0 ? subject.rotation.phases.slice(0, -1) : subject.rotation.phases,
   );
-  const note = `The old tokens of applications outside Kubernetes are still valid. ${instruction}, then run this command again.`;
+  const note = `The old tokens of applications outside Kubernetes are still valid.\n${instruction}, then run this command again.`;
   return {
     name,
     rotation: { phases: mergePhases(phases) },

@@ -5,6 +5,7 @@ import { withPlanOptions } from "../../framework/confirm";
 import { defineGroup } from "../../framework/group";
 import { withDeploymentOptions, withStackArgument } from "../../framework/options";
 import { defineOperation } from "../../operation/define-operation";
+import { clusterCredentials } from "./credentials";
 import type { RotateRequest } from "./subject";
 
 interface ActionHelp {
@@ -14,6 +15,8 @@ interface ActionHelp {
 }
 
 const reloadsAgents = "Agents in Kubernetes reload, and do not restart.";
+
+const orderOfAll = `${clusterCredentials.join(", ")} and app-tokens, in that order`;
 
 type Action = RotateRequest["credential"];
 
@@ -32,8 +35,7 @@ const actions: Record<Action, ActionHelp> = {
   },
   all: {
     summary: "every credential of the stack",
-    impact:
-      "Runs ca, management-token, agent-token, gossip and app-tokens, in that order. Rejects --step. Exits with 1 while an application still needs its old token.",
+    impact: `Runs ${orderOfAll}. Rejects --step. Exits with 1 while an application still needs its old token.`,
   },
 };
 
@@ -85,9 +87,7 @@ function defineRotation(credential: Action, overrides: DeploymentOptions): Subco
       }
 
       if (credential === "all" && step) {
-        throw new UsageError(
-          "--step applies to one credential. Rotate ca, management-token, agent-token, gossip and app-tokens, in that order",
-        );
+        throw new UsageError(`--step applies to one credential. Rotate ${orderOfAll}`);
       }
 
       const request = { credential, appName, step };

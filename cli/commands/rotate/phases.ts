@@ -5,8 +5,6 @@ import type { PlainSettings } from "../../../settings";
 import { AppTokenSettings, revokesPreviousToken } from "../../../settings/blocks/apps";
 import type { Edit } from "../../project/edit-stack-file";
 
-export type Credential = "gossip" | "ca" | "agent-token" | "management-token" | "app-token" | "app-tokens";
-
 export interface Phase {
   readonly title: string;
   /** Empty if the settings already describe this phase, so that it only has to be deployed. */
@@ -134,27 +132,24 @@ export const appTokenPhases = { issue: "Issue a new token", revoke: "Revoke the 
  * @param warnings about revoking the old token
  */
 export function planAppTokenRotation(
-  app: AppTokenSettings,
+  app: AppTokenSettings & { readonly name: string },
   index: number,
   isLastPhasePending: boolean,
   warnings: readonly string[] = [],
 ): Rotation {
-  const { tokenGeneration, revokeOldToken } = app;
+  const { name, tokenGeneration, revokeOldToken } = app;
   const isOldTokenValid = tokenGeneration > 1 && !revokesPreviousToken(app);
   const isNew = !isOldTokenValid && !isLastPhasePending;
   const generation = tokenGeneration + (isNew ? 1 : 0);
 
-  // Unlike `revokeOldToken`, this has no effect on the next rotation.
-  const revoke: Edit = { path: ["apps", index, "revokedGeneration"], value: generation - 1 };
+  const edit = (key: string, value: unknown): Edit => ({ path: ["apps", index, key], value, itemName: name });
   const phases: Phase[] = [
     {
       title: appTokenPhases.issue,
-      edits: [
-        { path: ["apps", index, "tokenGeneration"], value: generation },
-        ...(revokeOldToken ? [{ path: ["apps", index, "revokeOldToken"], value: undefined } as const] : []),
-      ],
+      edits: [edit("tokenGeneration", generation), ...(revokeOldToken ? [edit("revokeOldToken", undefined)] : [])],
     },
-    { title: appTokenPhases.revoke, edits: [revoke], warnings },
+    // Unlike `revokeOldToken`, this has no effect on the next rotation.
+    { title: appTokenPhases.revoke, edits: [edit("revokedGeneration", generation - 1)], warnings },
   ];
   return { generation, phases: isNew ? phases : resumeAt(isOldTokenValid ? 0 : 1, phases) };
 }

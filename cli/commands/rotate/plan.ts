@@ -17,9 +17,11 @@ import { targetGenerationsKey } from "../../project/stack-file";
 import { inspectAll } from "./all";
 import { inspectAppToken } from "./app-token";
 import { inspectAppTokens } from "./app-tokens";
+import type { Credential } from "./credentials";
 import { warnOfForeignTokens } from "./foreign-tokens";
+import { beginHandOver, endWithHandOver, needsHandOver, waitsForClients } from "./hand-over";
 import { inspectManagementToken } from "./management-token";
-import { Credential, isNewRotation, Phase, Rotation } from "./phases";
+import { isNewRotation, Phase, Rotation } from "./phases";
 import { assertServerPodsHealthy } from "./server-pods";
 import { StackFileWatcher, watchStackFiles } from "./stack-files";
 import { inspectClusterCredential, RotateRequest, Subject } from "./subject";
@@ -47,7 +49,8 @@ export async function planRotation(selected: Deployment, request: RotateRequest)
 
   const subject = await inspect(selected, request.credential, request);
   const plan = await planSubject(subject, request);
-  return request.credential === "management-token" ? warnOfForeignTokens(plan, subject.targets) : plan;
+  if (request.credential === "management-token") return warnOfForeignTokens(plan, subject.targets);
+  return request.step ? plan : endWithHandOver(plan, [subject]);
 }
 
 async function planAll(targets: DeployTargets, request: RotateRequest): Promise<Plan> {
@@ -66,7 +69,7 @@ async function planAll(targets: DeployTargets, request: RotateRequest): Promise<
   const files = watchStackFiles(targets);
   const plans = subjects.map((subject) => planAllPhases(subject, files));
   const steps = plans.flatMap((plan) => plan.steps);
-  const isComplete = !subjects.some((subject) => subject.isPartial ?? waitsForClients(subject));
+  const isComplete = !subjects.some(needsHandOver);
 
   const createRecordStep = (title: string, value: object | undefined): Step =>
     createEditStep(deployment, { title, edits: [{ path: [targetGenerationsKey], value }] }, files);
@@ -80,7 +83,8 @@ async function planAll(targets: DeployTargets, request: RotateRequest): Promise<
       ? `Rotated all credentials of ${deployment.name}. After a leak, there is more to do: see ${formatDocsPath("runbooks/token-leaked.md#ca-key")}`
       : "The rotation is not finished, because the old tokens of some applications are still valid.",
   );
-  return warnOfForeignTokens({ title, steps, conclusion: lines.join("\n"), isPartial: !isComplete }, targets);
+  const plan = { title, steps, conclusion: lines.join("\n"), isPartial: !isComplete };
+  return endWithHandOver(await warnOfForeignTokens(plan, targets), subjects);
 }
 
 async function planAppTokens(selected: Deployment, request: RotateRequest): Promise<Plan> {
@@ -97,11 +101,12 @@ async function planAppTokens(selected: Deployment, request: RotateRequest): Prom
   }
   if (serversStack !== undefined) conclusions.push(`To include other agent stacks, use --stack ${serversStack}.`);
 
-  return {
+  const plan = {
     title: plans.map(({ title }) => title).join("\n"),
     steps: plans.flatMap(({ steps }) => steps),
     conclusion: conclusions.join("\n"),
   };
+  return request.step ? plan : endWithHandOver(plan, subjects);
 }
 
 function formatGeneration({ generation }: Rotation, separator: string): string {
@@ -160,20 +165,14 @@ async function openManagedTargets(selected: Deployment): Promise<DeployTargets> 
   return openTargets(servers, selected);
 }
 
-/** Whether this run stops before the last phase, until the user has given the clients their new token. */
-function waitsForClients({ rotation, switchClients, isIssued = true }: Subject): boolean {
-  const isManual = switchClients !== undefined && "instruction" in switchClients;
-  return isManual && (isNewRotation(rotation) || !isIssued);
-}
-
 function planAllPhases(subject: Subject, files: StackFileWatcher): Omit<Plan, "title"> {
   const { name, rotation, targets, switchClients, finish, note } = subject;
   const [{ deployment }] = targets;
-  const steps = rotation.phases.map((phase) =>
+  const steps = rotation.phases.map((phase, index) =>
     createDeployStep({
       title: phase.title,
       targets,
-      edits: phase.edits,
+      edits: index === 0 && needsHandOver(subject) ? [...phase.edits, beginHandOver] : phase.edits,
       notes: formatWarnings(phase),
       check: () => files.assertUnchanged(deployment),
       prepare: () => files.remember(deployment),

@@ -16,7 +16,8 @@ import { formatReference } from "../../deployment/hints";
 import { StackOutputs } from "../../deployment/stack";
 import type { Step } from "../../operation/steps";
 import { DeployTarget, DeployTargets, hasVmAgents } from "../../operation/targets";
-import { Credential, planAgentTokenRotation, planCaRotation, planGossipRotation, Rotation } from "./phases";
+import type { ClusterCredential, Credential } from "./credentials";
+import { planAgentTokenRotation, planCaRotation, planGossipRotation, Rotation } from "./phases";
 
 export interface RotateRequest {
   readonly credential: Credential | "all";
@@ -34,7 +35,7 @@ export interface Subject {
   readonly targets: DeployTargets;
   /** Moves the credential's users to the new one, before the last phase. */
   readonly switchClients?: Step | { readonly instruction: string };
-  /** False if the settings have a generation that is not deployed, so that no client can have it yet. */
+  /** False if the user could not read the new credential yet, or has not been told to, so that no client has it. */
   readonly isIssued?: boolean;
   /** Runs after the last phase. */
   readonly finish?: Step;
@@ -44,9 +45,7 @@ export interface Subject {
   readonly isPartial?: boolean;
 }
 
-type ClusterCredential = Exclude<Credential, "management-token" | "app-token" | "app-tokens">;
-
-const clusterCredentials = {
+const descriptions = {
   gossip: { noun: "gossip key", plan: planGossipRotation, resource: "gossipKey", output: "gossipKeys", stale: "key" },
   ca: { noun: "CA", plan: planCaRotation, resource: "caKey", output: "caCertificate", stale: undefined },
   "agent-token": {
@@ -72,10 +71,10 @@ const verificationAttempts = 6;
 
 /** Describes the rotation of a credential that the servers' stack generates and all nodes share. */
 export async function inspectClusterCredential(
-  credential: ClusterCredential,
+  credential: Exclude<ClusterCredential, "management-token">,
   targets: DeployTargets,
 ): Promise<Subject> {
-  const { noun, plan, resource, output, stale } = clusterCredentials[credential];
+  const { noun, plan, resource, output, stale } = descriptions[credential];
   const [servers] = targets;
   const { settings, name, component } = servers.deployment;
 

@@ -3,7 +3,7 @@
 
 import { formatCommand, formatDocsPath } from "../../../lib/util/hints";
 import { CommandResult, Host, runOnHost, Transport } from "../../../lib/transport/transport";
-import { describeReverts, findReverts } from "../../deployment/generations";
+import { describeReverts, findReverts, getGenerations, listUnfinishedRotations } from "../../deployment/generations";
 import { formatStackOptions } from "../../deployment/hints";
 import type { Stack } from "../../deployment/stack";
 import { targetGenerationsKey } from "../../project/stack-file";
@@ -70,16 +70,17 @@ export function listRotationToDos(stacks: readonly Stack[], unsynced: UnsyncedSe
       `cannot tell whether a service that was registered with an earlier management token is missing: ${gap} ` +
       `(${formatDocsPath("operations/rotate.md#services-registered-with-the-management-token")})`,
   );
-  return [...outdatedFiles, ...[...new Set(stacks)].flatMap(describeUnfinishedRotation), ...gaps];
+  return [...outdatedFiles, ...[...new Set(stacks)].flatMap(describeUnfinishedRotations), ...gaps];
 }
 
-/** `rotate all` can stop between two credentials, and then only its record shows that some have not been rotated. */
-function describeUnfinishedRotation(stack: Stack): string[] {
-  if (stack.pulumiConfig?.[targetGenerationsKey] === undefined) return [];
+function describeUnfinishedRotations(stack: Stack): string[] {
+  // `rotate all` can stop between two credentials, and then only its record shows that some have not been rotated.
+  const isAll = stack.pulumiConfig?.[targetGenerationsKey] !== undefined;
+  const credentials = isAll ? ["all"] : listUnfinishedRotations(stack.generations ?? getGenerations(stack.settings));
 
-  const command = formatCommand("rotate", `all ${formatStackOptions(stack)}`);
-  return [
-    "the rotation of all credentials is not finished, so old ones may still be valid. " +
-      `Unless it is running, resume it with \`${command}\``,
-  ];
+  return credentials.map(
+    (credential) =>
+      `the rotation of ${isAll ? "all credentials" : credential} is not finished, so old credentials may still be valid. ` +
+      `Unless it is running, resume it with \`${formatCommand("rotate", `${credential} ${formatStackOptions(stack)}`)}\``,
+  );
 }

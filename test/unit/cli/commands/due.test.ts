@@ -155,6 +155,15 @@ describe("listDueItems", () => {
     deepEqual(listDue({}, { gossipKey: inDays(1) }), []);
   });
 
+  it("lists a management token whose previous generation is still valid", () => {
+    match(
+      listDue({ tokens: { managementGeneration: 2, keepOldManagementToken: true } }).join(),
+      /^person: a management token rotation is in progress.*`npm run rotate -- management-token --stack prod`/,
+    );
+    deepEqual(listDue({ tokens: { managementGeneration: 2 } }), []);
+    deepEqual(listDue({ tokens: { keepOldManagementToken: true } }), []);
+  });
+
   it("lists the CA for an operator before a server certificate would outlive it", () => {
     match(listDue({}, { ca: inDays(1094) }).join(), /^person: .*`npm run rotate -- ca --stack prod`/);
     deepEqual(listDue({}, { ca: inDays(1096) }), []);
@@ -166,7 +175,7 @@ describe("listDueItems", () => {
     for (const certificates of [{}, { caAlsoTrusted: [2] }]) {
       match(
         listDue({ certificates }, { ca: "2026-12-01T07:59:59.123456789+08:00" }).join(),
-        /^person: the certificate authority expired on \S+ run `pulumi up -s prod` to renew it/,
+        /^person: the certificate authority expired on \S+ run `pulumi up -s prod[^`]*` to renew it/,
       );
     }
   });

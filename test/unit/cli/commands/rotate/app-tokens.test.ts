@@ -10,7 +10,7 @@ function buildTarget(name: string, deployed: Record<string, number[]>): DeployTa
   const apps = entries.map(([app, all]) => ({ name: app, tokenGeneration: Math.max(...all), revokeOldToken: false }));
   const resources = entries.flatMap(([app, all]) => all.map((generation) => `consul-access-${app}-${generation}`));
 
-  const deployer = { listResourceNames: () => Promise.resolve(resources) };
+  const deployer = { listResourceNames: () => Promise.resolve(resources), hasChanges: () => Promise.resolve(false) };
   return { deployment: { name, settings: { apps } }, deployer } as unknown as DeployTarget;
 }
 
@@ -31,17 +31,17 @@ describe("the rotation of all application tokens", () => {
       [
         [
           "the tokens of a, a-2 in blue",
-          "set apps[0].tokenGeneration to 2,set apps[1].tokenGeneration to 2",
-          "set apps[0].revokedGeneration to 1,set apps[1].revokedGeneration to 1",
+          "set apps[a].tokenGeneration to 2,set apps[a-2].tokenGeneration to 2",
+          "set apps[a].revokedGeneration to 1,set apps[a-2].revokedGeneration to 1",
         ],
-        ["the tokens of b in green", "set apps[0].tokenGeneration to 2", "set apps[0].revokedGeneration to 1"],
+        ["the tokens of b in green", "set apps[b].tokenGeneration to 2", "set apps[b].revokedGeneration to 1"],
       ],
     );
   });
 
   it("only finishes the rotations that are under way, if there are any", async () => {
     deepEqual(await listPhases(servers, buildTarget("blue", { a: [1], b: [2, 3] }), buildTarget("green", { c: [1] })), [
-      ["the tokens of b in blue", "", "set apps[1].revokedGeneration to 2"],
+      ["the tokens of b in blue", "", "set apps[b].revokedGeneration to 2"],
     ]);
   });
 
@@ -57,11 +57,11 @@ describe("the rotation of all application tokens", () => {
       deepEqual(await listPhases(target), [
         [
           "the tokens of on-a-vm, orders in blue",
-          "set apps[0].tokenGeneration to 2,set apps[1].tokenGeneration to 2",
-          "set apps[1].revokedGeneration to 1",
+          "set apps[on-a-vm].tokenGeneration to 2,set apps[orders].tokenGeneration to 2",
+          "set apps[orders].revokedGeneration to 1",
         ],
       ]);
-      match((await inspectAppTokens([target], false))[0]?.note ?? "", /still valid\. Give on-a-vm its new token/);
+      match((await inspectAppTokens([target], false))[0]?.note ?? "", /still valid\.\nGive on-a-vm its new token/);
     });
   });
 

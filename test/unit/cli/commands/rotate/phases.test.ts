@@ -81,9 +81,11 @@ describe("the phases of a rotation", () => {
 
   it("keep an application's old token valid until the second phase", () => {
     const plan = (app: Partial<AppTokenSettings>, isPending = false) =>
-      listEdits(planAppTokenRotation({ tokenGeneration: 2, revokeOldToken: false, ...app }, 1, isPending));
-    const issue = (generation: number) => `set apps[1].tokenGeneration to ${generation}`;
-    const revoke = (generation: number) => `set apps[1].revokedGeneration to ${generation}`;
+      listEdits(
+        planAppTokenRotation({ name: "orders", tokenGeneration: 2, revokeOldToken: false, ...app }, 1, isPending),
+      );
+    const issue = (generation: number) => `set apps[orders].tokenGeneration to ${generation}`;
+    const revoke = (generation: number) => `set apps[orders].revokedGeneration to ${generation}`;
 
     assert.deepEqual(plan({ tokenGeneration: 1 }), [issue(2), revoke(1)]);
     assert.deepEqual(plan({}, true), ["", revoke(1)]);
@@ -91,6 +93,6 @@ describe("the phases of a rotation", () => {
     assert.deepEqual(plan({ revokedGeneration: 1 }), [issue(3), revoke(2)]);
     assert.deepEqual(plan({ tokenGeneration: 3, revokedGeneration: 1 }, true), ["", revoke(2)]);
     assert.deepEqual(plan({ revokeOldToken: true }, true), [""]);
-    assert.deepEqual(plan({ revokeOldToken: true }), [`${issue(3)}, remove apps[1].revokeOldToken`, revoke(2)]);
+    assert.deepEqual(plan({ revokeOldToken: true }), [`${issue(3)}, remove apps[orders].revokeOldToken`, revoke(2)]);
   });
 });
