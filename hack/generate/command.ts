@@ -14,7 +14,6 @@ import { environments, runFixture } from "../../cli/offline/fixtures";
 import { programDir } from "../../cli/project/paths";
 import { commentsDir } from "../../test/support/engine/pull-requests";
 import { ToolMissingError } from "../tools/find";
-import { checksReferenceFile, generateChecksReference } from "./checks-reference";
 import { cliReferenceFile, generateCliReference } from "./cli-reference";
 import { generateComments } from "./comments";
 import { generateHostReadme, generateScriptPaths, hostReadmeFile, scriptPathsFile } from "./scripts";
@@ -32,7 +31,7 @@ import { generateUpdateSteps, updateStepsFile } from "./update-steps";
 
 const description = `Regenerate the resource snapshots in test/expected/, ${initStackFile}, \
 ${cliReferenceFile}, the steps in \
-${updateStepsFile}, the tiers in ${testCoverageFile}, the lists in ${checksReferenceFile}, ${scriptPathsFile} and ${hostReadmeFile}, and the \
+${updateStepsFile}, the tiers in ${testCoverageFile}, ${scriptPathsFile} and ${hostReadmeFile}, and the \
 files that derive from the settings schema: ${tablesFile}, ${schemaFile} and ${typesFile}. Last, it previews ten pull requests with the Pulumi CLI, and records their comments in ${commentsDir}/.
 
 Commit them with the change that causes the difference, so that reviewers see its effect.`;
@@ -47,7 +46,6 @@ export const command = defineCommand(
     };
 
     save(cliReferenceFile, await generateCliReference());
-    save(checksReferenceFile, await generateChecksReference());
     save(updateStepsFile, await generateUpdateSteps());
     save(testCoverageFile, await generateTestCoverage());
     save(scriptPathsFile, await generateScriptPaths());

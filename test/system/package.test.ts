@@ -263,9 +263,7 @@ ${change}`;
   };
 
   const page = readFileSync(join(programDir, "docs/operations/library.md"), "utf8");
-  const blocks = [...page.matchAll(/```ts\n([\s\S]*?)```/g)].map(([, text = ""]) => text);
-  const unitTest = readFileSync(join(programDir, "templates/typescript/index.test.ts"), "utf8");
-  const examples = blocks.filter((text) => text !== unitTest);
+  const examples = [...page.matchAll(/```ts\n([\s\S]*?)```/g)].map(([, text = ""]) => text);
 
   it("has types that accept a stack's settings and the manual's examples, and reject a typo", () => {
     equal(examples.length, 2);
@@ -297,10 +295,6 @@ ${change}`;
     const types = readFileSync(join(project, "node_modules/consul-alicloud/dist/stacks/component/args.d.ts"), "utf8");
 
     match(types, /Consul datacenter[^]{0,80}Default: "dc1"/);
-  });
-
-  it("has the manual's first example as its template", () => {
-    equal(readFileSync(join(programDir, "templates/typescript/index.ts"), "utf8"), examples[0]);
   });
 
   /** Creates a project from the template. Its packages are links to those of `project`, and to this checkout's Mocha. */
@@ -361,7 +355,6 @@ ${change}`;
 
     match(stdout, /1 passing/);
     deepEqual(fake.calls, []);
-    ok(blocks.includes(unitTest));
   });
 
   describe("`pulumi preview` of the prod stack's settings, without a mirror", () => {

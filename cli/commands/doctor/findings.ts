@@ -55,7 +55,7 @@ function describeError(error: unknown): Finding {
   const denied = [error, (error as Error).cause].find((candidate) => candidate instanceof AccessDeniedError);
   if (denied) {
     const { permission } = denied;
-    const fix = `Allow ${permission} in a RAM policy of these credentials. See ${formatDocsPath("reference/checks.md#permissions-of-doctor")}.`;
+    const fix = `Allow ${permission} in a RAM policy of these credentials. See ${formatDocsPath("reference/permissions.md#ram")}.`;
     return { ...unknown(`not checked: the credentials lack ${permission}`, fix), permission };
   }
 

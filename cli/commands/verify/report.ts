@@ -5,7 +5,7 @@ import { formatTable } from "../../framework/output";
 import type { Report } from "../../report/define-report";
 import { Check, FindingStatus, hasFailure } from "../../report/finding";
 
-/** The hops, in the order in which they are reported. docs/reference/checks.md describes each. */
+/** The hops, in the order in which they are reported. */
 export const hops = [
   "servers",
   "agents",
@@ -23,7 +23,7 @@ export const hops = [
 ] as const;
 
 /** These are reported last, and only for a deployment that has them. */
-export const optionalHops = ["controller", "injection", "applications", "alerts"] as const;
+const optionalHops = ["controller", "injection", "applications", "alerts"] as const;
 
 export type Hop = (typeof hops)[number] | (typeof optionalHops)[number];
 

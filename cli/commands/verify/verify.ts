@@ -63,7 +63,7 @@ export async function verify(cluster: Cluster, options: VerifyOptions): Promise<
   } catch (error) {
     if (!hasStatus(error, 401, 403)) throw error;
     throw new Error(
-      `${error.message}. ${formatDocsPath("reference/checks.md#permissions-of-verify")} lists the Kubernetes permissions that are needed`,
+      `${error.message}. ${formatDocsPath("reference/permissions.md#kubernetes")} lists the Kubernetes permissions that are needed`,
       {
         cause: error,
       },
