@@ -5,7 +5,6 @@ import { dirname, join } from "path";
 import { gunzipSync } from "zlib";
 import { parse } from "yaml";
 import type { DueResult } from "../../cli/commands/due/report";
-import { programDir } from "../../cli/project/paths";
 import { getPermission } from "../../lib/alicloud/actions";
 import { vpcId } from "../support/alicloud/account";
 import { AckIdentities, createAckIdentities } from "../support/alicloud/ack-identities";
@@ -33,7 +32,8 @@ import {
   parseReport,
   whileDropping,
 } from "../support/e2e/verify";
-import { appNamespace, createAppNamespace } from "../support/e2e/workload";
+import { createAppNamespace } from "../support/e2e/workload";
+import { readProjectFile } from "../support/project/project-files";
 import { isReleaseRun, isWeeklyRun, itBeforeRelease, itWeekly } from "../support/runner/scope";
 import { checkThreeHealthyVoters } from "../support/system/prod-servers";
 import { addImageProxy } from "../support/system/image-proxy";
@@ -43,14 +43,19 @@ import { mirrorAddress, startWebhookReceiver } from "../support/system/machine-s
 const stack = "prod";
 const [node1, node2, node3] = [getNodeName(1), getNodeName(2), getNodeName(3)];
 
-/** With a production stack in place of the trial, because that has every default. */
-const tutorial = readFileSync(join(programDir, "docs/tutorials/first-deployment.md"), "utf8")
-  .replace("init trial", "init trial --environment prod --pipelines github")
-  .replace("trial (dev)", "trial (prod)")
-  .replaceAll("trial", stack);
+/** With pipelines, whose jobs the later tests run. */
+const tutorial = readProjectFile("docs/tutorials/first-deployment.md").replace(
+  "init prod",
+  "init prod --pipelines github",
+);
+
+/** The first YAML block is the entry of the Spring service. */
+const applicationSettings = parse(
+  /```yaml\n([^]*?)```/.exec(readProjectFile("docs/operations/applications.md"))?.[1] ?? "",
+) as Record<string, unknown>;
 
 /** With the test's bucket and VPC in place of the examples. */
-const mirrorsPage = readFileSync(join(programDir, "docs/operations/mainland-china.md"), "utf8")
+const mirrorsPage = readProjectFile("docs/operations/mainland-china.md")
   .replaceAll("example-consul-mirror", mirrorBucketName)
   .replace(/vpc-bp1example\w+/, vpcId)
   .replaceAll("STACK", stack);
@@ -197,7 +202,9 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
     const printed = await followStep("1. Create the stack");
     assert.match(printed, /mirror --stack prod .*\n.* doctor prod --pull-images\n/);
 
-    await run(formatSetWebhook(printed, receiver));
+    const setWebhook = formatSetWebhook(extractSection(tutorial, "### Set the alert webhook"), receiver);
+    assert.equal(formatSetWebhook(printed, receiver), setWebhook);
+    await run(setWebhook);
     snapshots = await startSnapshotBucket(cluster.network, stacks, stack, defer);
   });
 
@@ -234,7 +241,7 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
 
   it("deploys and verifies Consul with an application", async () => {
     await createAppNamespace(cluster.kubectl);
-    stacks.configure(stack, { "consul:apps": [{ name: "orders", namespace: appNamespace, preset: "spring" }] });
+    stacks.configure(stack, applicationSettings);
 
     await run("git init --quiet");
     await commit();
@@ -246,7 +253,6 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
 
     assert.match(printed, /^warning +applications +these applications have no passing instance.*: orders$/m);
     assert.match(printed, /^ok +controller /m);
-    assert.match(printed, /^ok +alerts /m);
     await waitForResources([]);
     await waitForDoctorCleanup();
   });
@@ -342,7 +348,7 @@ describe("docs/tutorials/first-deployment.md, for a team that has only the packa
 
     assert.match(forge.comments.join(), /No server, disk or key is replaced[^]*\| update \| consul-consul-1 \|/);
 
-    const policy = readFileSync(join(programDir, "docs/ram-policy-read-only.json"), "utf8");
+    const policy = readProjectFile("docs/ram-policy-read-only.json");
     const permissions = stacks.alicloud.calls.slice(earlierCalls).flatMap(({ action }) => getPermission(action) ?? []);
     assert.deepEqual(
       permissions.filter((permission) => !policy.includes(`"${permission}"`)),

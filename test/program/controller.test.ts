@@ -1,15 +1,11 @@
-import type { V1Deployment } from "@kubernetes/client-node";
 import assert from "assert/strict";
-import { readFileSync } from "fs";
-import { join } from "path";
-import { parse } from "yaml";
-import { programDir } from "../../cli/project/paths";
 import { runFixture } from "../../cli/offline/fixtures";
 import { ProgramRun } from "../../cli/offline/run-program";
 import type { AppAccess } from "../../components/kubernetes/apps/app-access";
 import { deriveAccessorId } from "../../lib/consul/acl/objects";
 import { buildControllerRules } from "../../lib/controller/rules";
 import { listFollowedNamespaces } from "../../settings/blocks/controller";
+import { pickConnection, readManualPod } from "../support/docs/manual-deployment";
 import { editConfigBlock } from "../support/program/edit";
 import {
   findResource,
@@ -52,13 +48,12 @@ describe("consul:agents.controller", () => {
   });
 
   it("outputs what the Deployment in the manual has, by default", async () => {
-    const page = readFileSync(join(programDir, "docs/operations/applications.md"), "utf8");
-    const deployment = parse(/^apiVersion: apps[^`]*/m.exec(page)?.[0] ?? "") as V1Deployment;
-    const { containers: [container] = [], ...pod } = deployment.spec?.template.spec ?? {};
+    const { readinessGates, terminationGracePeriodSeconds, lifecycle } = pickConnection(readManualPod("orders"));
+    const pod = { readinessGates, terminationGracePeriodSeconds };
     const { controller } =
       readApps(await runWith(true, { apps: [{ ...apps[0], drainSeconds: undefined }] })).orders ?? {};
 
-    assert.deepEqual({ pod, container: { lifecycle: container?.lifecycle } }, controller);
+    assert.deepEqual({ pod, container: { lifecycle } }, controller);
   });
 
   it("has a Role only where a pod can register a service", () => {

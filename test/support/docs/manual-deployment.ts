@@ -9,10 +9,9 @@ export function getPodSpec(deployment: object | undefined): V1PodSpec {
   return spec;
 }
 
-/** The pod of the manual's complete Deployment, for another application name. */
+/** The pod of the Deployment that the manual offers for a cluster without the label, for another application name. */
 export function readManualPod(app: string): V1PodSpec {
-  const manual = readProjectFile("docs/operations/applications.md");
-  const [, manifest = ""] = /```yaml\n(apiVersion: apps[^]*?)```/.exec(manual) ?? [];
+  const manifest = readProjectFile("examples/plain/deployment.yaml");
   return getPodSpec(parse(manifest.replaceAll("orders", app)) as object);
 }
 

@@ -44,9 +44,9 @@ export async function startSnapshotBucket(
   return bucket;
 }
 
-/** Returns the command that `init` prints for the webhook, with the answer to its prompt. */
-export function formatSetWebhook(initOutput: string, receiver: WebhookReceiver): string {
-  const command = /pulumi config set .*webhookUrl$/m.exec(initOutput)?.[0];
-  ok(command, initOutput);
+/** Returns the command for the webhook from the output of `init` or from a page, with the answer to its prompt. */
+export function formatSetWebhook(text: string, receiver: WebhookReceiver): string {
+  const command = /pulumi config set .*webhookUrl$/m.exec(text)?.[0];
+  ok(command, text);
   return `printf ${receiver.url}/json | ${command}`;
 }

@@ -57,8 +57,7 @@ export async function importSpringImages({ nodes }: Cluster): Promise<void> {
 export async function installSpringJar(cluster: Cluster): Promise<StockChanges> {
   await importSpringImages(cluster);
 
-  const manual = readFileSync(join(programDir, "docs/operations/applications.md"), "utf8");
-  const [, manifest = ""] = /```yaml\n(apiVersion: apps[^]*?)```/.exec(manual) ?? [];
+  const manifest = readFileSync(join(programDir, "examples/plain/deployment.yaml"), "utf8");
   const { spec } = parse(manifest.replaceAll("orders", "stock")) as DeploymentManifest;
   const { containers, ...pod } = spec.template.spec;
 

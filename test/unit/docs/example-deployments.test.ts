@@ -1,6 +1,7 @@
 import type { V1Deployment, V1PodSpec } from "@kubernetes/client-node";
 import { deepEqual, doesNotMatch, ok } from "assert/strict";
-import { parseAllDocuments } from "yaml";
+import { parse, parseAllDocuments } from "yaml";
+import { appLabel } from "../../../lib/apps/injection";
 import { getPodSpec, pickConnection, readManualPod } from "../../support/docs/manual-deployment";
 import { listTrackedFiles, readProjectFile } from "../../support/project/project-files";
 
@@ -51,5 +52,29 @@ describe("the examples' Deployments", () => {
     const found = deployments.map(({ file }) => file);
 
     for (const file of Object.keys(exceptions)) ok(found.includes(file), file);
+  });
+});
+
+describe("the Deployment of docs/operations/applications.md", () => {
+  const blocks = [...readProjectFile("docs/operations/applications.md").matchAll(/```yaml\n([^]*?)```/g)];
+  const [settings, deployment] = blocks.map(([, block = ""]) => parse(block) as unknown) as [
+    { "consul:apps": { name: string; namespace: string }[] },
+    V1Deployment,
+  ];
+
+  it("has the label and the namespace of the page's entry", () => {
+    const [entry] = settings["consul:apps"];
+
+    deepEqual(
+      { name: deployment.spec?.template.metadata?.labels?.[appLabel], namespace: deployment.metadata?.namespace },
+      { name: entry?.name, namespace: entry?.namespace },
+    );
+  });
+
+  it("has the readiness probe of the Deployment without the label", () => {
+    deepEqual(
+      getPodSpec(deployment).containers[0]?.readinessProbe,
+      readManualPod("orders").containers[0]?.readinessProbe,
+    );
   });
 });
