@@ -451,6 +451,31 @@ describe("the controller, with a real API server and Consul", function () {
     await pod.expectChecks(["service passing"]);
   });
 
+  for (const [check, registration] of Object.entries({ "a heartbeat": heartbeat, "no check": {} })) {
+    it(`deregisters a killed pod although another service opens its port at once: ${check}`, async () => {
+      const pod = await createServingPod({}, { registration });
+
+      // The port stays open, as if the other service had taken no time to start.
+      await pod.report({ hasExited: true });
+      await pod.delete(0);
+      await pod.expectChecks(undefined);
+    });
+  }
+
+  it("keeps a killed pod out of discovery while its deregistration waits for a new pod's address", async () => {
+    const pod = await createServingPod({}, { registration: heartbeat });
+    const pending = { name: "pending", namespace };
+    await createObject(pending, {
+      nodeName: "agent-1",
+      containers: [{ ...buildContainer("orders"), image: "example:1" }],
+    });
+    deferInTest(() => core.deleteNamespacedPod({ ...pending, gracePeriodSeconds: 0 }));
+
+    await pod.report({ hasExited: true });
+    await pod.delete(0);
+    await pod.expectChecks(["port passing", "service critical"]);
+  });
+
   it("drains a pod that OpenKruise updates in place, and holds its gate until the new container has registered", async () => {
     await createServingPod();
     const pod = await createServingPod();

@@ -19,7 +19,12 @@ export type InstanceAction =
       readonly isNeededByCallers: boolean;
     }
   | { readonly type: "expire-heartbeat"; readonly match: Match; readonly checkId: string }
-  | { readonly type: "deregister"; readonly match: Match };
+  | {
+      readonly type: "deregister";
+      readonly match: Match;
+      /** Whether the instance is known to be dead. Otherwise its port must still be closed. */
+      readonly isCertain: boolean;
+    };
 
 export interface GateAction {
   readonly type: "open-gate" | "close-gate";

@@ -107,10 +107,11 @@ async function confirm(clients: Clients, node: NodeAddress, action: InstanceActi
   if (!isSameSubstitute || !isSameOwner) return false;
 
   // Meanwhile, another pod may have registered the same ID.
-  const instances = await clients.agents.readInstances(node.ip, { omitsChecks: action.type !== "deregister" });
+  const needsClosedPort = action.type === "deregister" && !action.isCertain;
+  const instances = await clients.agents.readInstances(node.ip, { omitsChecks: !needsClosedPort });
   const current = instances.find(({ id }) => id === instance.id);
   if (current?.address !== instance.address || current.port !== instance.port) return false;
-  return action.type !== "deregister" || findPortCheck(current)?.isPassing === false;
+  return !needsClosedPort || findPortCheck(current)?.isPassing === false;
 }
 
 async function isCurrent({ kubernetes }: Clients, { namespace, name, resourceVersion }: Pod): Promise<boolean> {

@@ -3,7 +3,7 @@
 import { matchesService } from "../../consul/service-patterns";
 import { buildPortCheck, buildReadinessCheck, Check, findCheck, findPortCheck, hasPassed, isHidden } from "./checks";
 import type { Match } from "./match";
-import { Container, isRunning, isStarting } from "./pod";
+import { Container, isRunning, isStarting, Pod } from "./pod";
 
 /** For this long after a container has restarted or a pod has ended, its instance is taken to be down. */
 const recentMs = 10_000;
@@ -13,6 +13,19 @@ export function isGone({ instance, pod }: Match): boolean {
   const portCheck = findPortCheck(instance);
   const isPortClosed = portCheck?.hasResult === true && !portCheck.isPassing;
   return isPortClosed && (pod === undefined || pod.phase === "ended");
+}
+
+/**
+ * Whether its pod has just ended, with all of its containers. Another pod may open the same port at this address before
+ * the agent finds it closed. Later, that pod may also have registered the same ID.
+ */
+export function hasJustDied({ pod, predatesEnd }: Match, now: number): boolean {
+  return pod?.phase === "ended" && hasFinished(pod) && predatesEnd && now - pod.endedAt < recentMs;
+}
+
+/** Whether no container of the pod will run again, so that its address may be free. */
+function hasFinished({ phase, containers }: Pod): boolean {
+  return phase !== "live" && !containers.some(isRunning);
 }
 
 export function listChecksForFacts(match: Match, now: number): Check[] {
@@ -29,17 +42,18 @@ export function listChecksForFacts(match: Match, now: number): Check[] {
 }
 
 /**
- * Behind a proxy, no check can tell that a container without an HTTP or gRPC probe is down. But its heartbeats have ended
- * with it, and the first one of its next run brings the instance back.
+ * No check can tell that a container is down if another pod has its address, or if it is behind a proxy and has no HTTP or
+ * gRPC probe. But its heartbeats have ended with it, and the next one brings the instance back.
  * @returns the ID of the instance's own TTL check
  */
 export function findExpiredHeartbeat(match: Match): string | undefined {
   const { instance, pod, containers, hasOutlivedContainer } = match;
-  if (!hasOutlivedContainer || pod?.phase === "ended") return undefined;
-  if (!hasExited(match) || !isBehindProxy(match)) return undefined;
+  if (!hasOutlivedContainer || pod === undefined) return undefined;
+  if (hasFinished(pod)) return instance.heartbeatCheckId;
+  if (pod.phase === "ended" || !hasExited(match) || !isBehindProxy(match)) return undefined;
 
   const hasToken = ({ tokens }: Container): boolean => matchesService(tokens.flat(), instance.service);
-  const sidecars = pod?.containers.filter(isRunning) ?? [];
+  const sidecars = pod.containers.filter(isRunning);
   const sentHeartbeats = containers.some(hasToken) && !sidecars.some(hasToken);
   const canBeProbed = containers.some(({ readinessCheck }) => readinessCheck && !("TCP" in readinessCheck));
 

@@ -22,6 +22,8 @@ export interface Match {
   readonly hasBeenReady: boolean;
   /** Whether its container has exited, and its TTL check has not failed since. */
   readonly hasOutlivedContainer: boolean;
+  /** Whether it was seen before its pod ended. If not, a later pod at this address may have registered it. */
+  readonly predatesEnd: boolean;
 }
 
 /** A pod that is deleted by force may keep running, but a later pod with its address must not stay hidden for long. */
@@ -56,7 +58,7 @@ export function matchInstances(
 
     if (pod) return [matchPod(instance, pod, last)];
 
-    const history = { isInherited: false, hasBeenReady: false, hasOutlivedContainer: false };
+    const history = { isInherited: false, hasBeenReady: false, hasOutlivedContainer: false, predatesEnd: false };
     return instance.addedChecks.length > 0 ? [{ instance, pod, containers: [], isTcp: true, ...history }] : [];
   });
 }
@@ -76,6 +78,7 @@ function matchPod(instance: Instance, pod: Pod, last: Match | undefined): Match 
     hasBeenReady: wasReady || containers.some(({ hasBeenReady }) => hasBeenReady),
     hasOutlivedContainer:
       instance.heartbeatCheckId !== undefined && (hasExited || before?.hasOutlivedContainer === true),
+    predatesEnd: last?.pod !== undefined && (last.pod.phase !== "ended" || last.predatesEnd),
   };
 }
 

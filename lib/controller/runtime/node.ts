@@ -8,7 +8,7 @@ import { findCheck, isFallbackCheck, isReadinessCheck } from "./checks";
 import { isWaitingAtGate } from "./gate";
 import type { Instance } from "./instance";
 import { Match, matchInstances } from "./match";
-import { isStarting, Pod } from "./pod";
+import { Container, isRunning, isStarting, Pod } from "./pod";
 
 export interface Environment extends Clients {
   readonly now: () => number;
@@ -156,8 +156,8 @@ export class Node {
   }
 
   private setPods(pods: readonly Pod[]): void {
-    this.pods = pods;
-    this.matches = matchInstances(pods, this.instances ?? [], this.matches);
+    this.pods = pods.map((pod) => (hasLostAddress(pod, pods) ? markExited(pod) : pod));
+    this.matches = matchInstances(this.pods, this.instances ?? [], this.matches);
     this.isOutdated = true;
     this.environment.onChange();
   }
@@ -236,8 +236,18 @@ export class Node {
 
 /** A pod gets a new address with a new sandbox, as after a reboot. What ran at the old one has ended. */
 function describeOldSandbox(pod: Pod): Pod {
-  const containers = pod.containers.map((container) => ({ ...container, state: "exited" as const }));
-  return { ...pod, uid: `${pod.uid}@${pod.ip}`, containers };
+  return { ...markExited(pod), uid: `${pod.uid}@${pod.ip}` };
+}
+
+/** Nothing reports when a pod that was deleted by force has stopped. It has if another pod has its address. */
+function hasLostAddress(pod: Pod, pods: readonly Pod[]): boolean {
+  const mayBeRunning = pod.phase === "ended" && pod.containers.some(isRunning);
+  return mayBeRunning && !pod.isHostNetwork && pods.some(({ phase, ip }) => phase !== "ended" && ip === pod.ip);
+}
+
+function markExited(pod: Pod): Pod {
+  const exit = (container: Container): Container => ({ ...container, state: "exited", exits: container.exits + 1 });
+  return { ...pod, containers: pod.containers.map(exit) };
 }
 
 function hasNewTermination(before: readonly Pod[], after: readonly Pod[]): boolean {

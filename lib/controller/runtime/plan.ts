@@ -8,7 +8,7 @@
 
 import { Action, hidesAtOnce, InstanceAction } from "./action";
 import { Check, findCheck } from "./checks";
-import { findExpiredHeartbeat, isGone, listChecksForFacts } from "./facts";
+import { findExpiredHeartbeat, hasJustDied, isGone, listChecksForFacts } from "./facts";
 import { planGate } from "./gate";
 import type { Match } from "./match";
 import { judgeOpinions, Opinion } from "./opinions";
@@ -54,15 +54,16 @@ function planInstance(
   fallback: Check | undefined,
   now: number,
 ): InstanceAction[] {
-  if (isGone(match)) return [{ type: "deregister", match }];
+  // A dead instance always leaves. A deregistration can wait for a new pod's address, so it does not suffice.
+  const heartbeat = findExpiredHeartbeat(match);
+  const actions: InstanceAction[] = heartbeat ? [{ type: "expire-heartbeat", match, checkId: heartbeat }] : [];
+  const isCertain = hasJustDied(match, now);
+  if (isCertain || isGone(match)) actions.push({ type: "deregister", match, isCertain });
+  if (isGone(match)) return actions;
 
   const facts = [...listChecksForFacts(match, now), ...(fallback ? [fallback] : [])];
   const wanted = opinion && opinion.verdict !== "show" ? [...facts, opinion.check] : facts;
   const obsolete = match.instance.addedChecks.filter((added) => !wanted.some(({ id }) => id === added.id));
-  const heartbeat = findExpiredHeartbeat(match);
-
-  // A dead instance always leaves.
-  const actions: InstanceAction[] = heartbeat ? [{ type: "expire-heartbeat", match, checkId: heartbeat }] : [];
   for (const check of facts) actions.push(...planCheck(match, check));
 
   // One that may still serve leaves only while callers get another.

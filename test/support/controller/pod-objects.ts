@@ -11,6 +11,7 @@ export const shop: NamespaceConfig = {
 export interface ContainerState {
   /** Undefined if it is not running. */
   readonly startedAt?: number | undefined;
+  readonly finishedAt?: number;
   readonly hasExited?: boolean;
   readonly restartCount?: number;
   /** By default, whether it is running. */
@@ -93,7 +94,8 @@ export function buildPodObject(state: PodState): PodObject {
 
 function buildStatus(name: string, current: ContainerState): ContainerStatusObject {
   const { startedAt, hasExited, restartCount = 0, ready = startedAt !== undefined } = current;
-  const stopped = hasExited ? { terminated: { exitCode: 1, finishedAt: null } } : {};
+  const finishedAt = current.finishedAt === undefined ? null : new Date(current.finishedAt).toISOString();
+  const stopped = hasExited ? { terminated: { exitCode: 1, finishedAt } } : {};
   const state = startedAt === undefined ? stopped : { running: { startedAt: new Date(startedAt).toISOString() } };
   return { name, ready, restartCount, state };
 }

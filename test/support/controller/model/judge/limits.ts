@@ -128,10 +128,16 @@ function hasEndedUnseen({ rule, world, outages, entries = [] }: Situation): bool
   return isAboutTheDead(rule) && entries.every(isUnseen);
 }
 
-function isTakenOver({ rule, world: { cluster }, entries = [] }: Situation): boolean {
-  const isAnswered = ({ Service: { Address, Port, Service } }: HealthEntry): boolean => {
-    const pod = cluster.findLastHolder(Address);
+/** It is no excuse for finding an instance with heartbeats, if Kubernetes shows that its pod has stopped. */
+function isTakenOver({ rule, world, entries = [] }: Situation): boolean {
+  const isAnswered = (entry: HealthEntry): boolean => {
+    const { Address, Port, Service } = entry.Service;
+    const pod = world.cluster.findLastHolder(Address);
     if (pod === undefined || pod.shape.services.includes(Service)) return false;
+
+    const dead = findRegistration(world, entry)?.application.pod;
+    const isEndReported = dead?.ip === Address && !(dead.isDeletedByForce && pod.isForeign);
+    if (rule === "an exited container is found" && isEndReported && dead.shape.ownCheck === "ttl") return false;
 
     const hasListened = ({ port, isListening, exitedAt }: Application): boolean =>
       port === Port && (isListening || exitedAt !== undefined);

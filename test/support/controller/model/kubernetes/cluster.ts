@@ -83,6 +83,7 @@ export class Cluster {
 
   deletePodByForce(pod: Pod): void {
     pod.isDeleted = true;
+    pod.isDeletedByForce = true;
     pod.stopsAt = this.clock.now + forcedGraceMs;
     if (this.getStored(pod)) this.api.delete(pod.name);
   }

@@ -31,6 +31,7 @@ export class Pod {
   endedAt: number | undefined;
   /** Whether it has been deleted, although it may still be running. */
   isDeleted = false;
+  isDeletedByForce = false;
   /** Whether it is about to be restarted with another image. */
   isUpdating = false;
   /** When its last in-place update began. */

@@ -25,6 +25,7 @@ const match: Match = {
   isInherited: false,
   hasBeenReady: false,
   hasOutlivedContainer: false,
+  predatesEnd: false,
 };
 
 /** @param pods undefined if the API server is down. @returns the writes to the agent */
@@ -57,7 +58,7 @@ async function apply(action: Action, pods: readonly PodObject[] | undefined, onA
 }
 
 describe("the controller's confirmation of an action", () => {
-  const deregister: Action = { type: "deregister", match };
+  const deregister: Action = { type: "deregister", match, isCertain: false };
   const buildPod = (ip?: string) =>
     buildPodObject({ name: "new", hostIp: node.ip, ip, containers: [[buildContainer("orders"), {}]] });
 
@@ -66,6 +67,15 @@ describe("the controller's confirmation of an action", () => {
     assert.deepEqual(await apply(deregister, [buildPod("10.1.0.1")]), []);
     assert.deepEqual(await apply(deregister, [buildPod()]), []);
     assert.deepEqual(await apply(deregister, [], { ...instance, address: "10.1.0.2" }), []);
+  });
+
+  it("deregisters an instance whose port has opened only if it is known to be dead, and has no new owner", async () => {
+    const open = { ...instance, addedChecks: [{ id: portCheckId, isPassing: true, hasResult: true }] };
+    const certain = { ...deregister, isCertain: true };
+
+    assert.deepEqual(await apply(deregister, [], open), []);
+    assert.deepEqual(await apply(certain, [], open), ["deregister"]);
+    assert.deepEqual(await apply(certain, [buildPod()], open), []);
   });
 
   it("without the API server, adds no check but the fallback check", async () => {

@@ -1,5 +1,6 @@
 // CONTROLLER_SEEDS=7 or 1-50 selects timelines. CONTROLLER_CHECKOUT judges the controller in another directory.
 import assert from "assert/strict";
+import { measureMisdirectedMs } from "../../../../support/controller/model/address-reuse";
 import { startApiOutage } from "../../../../support/controller/model/api-outage";
 import { isControllerCheck } from "../../../../support/controller/model/consul/sweep";
 import { buildProgram, Program } from "../../../../support/controller/model/controller/program";
@@ -114,6 +115,19 @@ describe("the controller, against a twin without it", function () {
       const broken = listNames((await runTimeline(seed, rogue)).violations);
       for (const rule of rules) assert.ok(broken.includes(rule), `not reported: ${rule}`);
     });
+  }
+});
+
+describe("the controller, if another service gets the address of a killed pod at once", () => {
+  for (const ownCheck of ["ttl", "http", "none"] as const) {
+    for (const isDeletedByForce of [false, true]) {
+      it(`callers do not find it: own check ${ownCheck}, ${isDeletedByForce ? "deleted by force" : "evicted"}`, async () => {
+        const program = buildProgram(CONTROLLER_CHECKOUT);
+        for (const seed of [1, 2, 3]) {
+          assert.equal(await measureMisdirectedMs(program, seed, { ownCheck, isDeletedByForce }), 0);
+        }
+      });
+    }
   }
 });
 

@@ -4,7 +4,7 @@ import type { Action } from "../../../../../lib/controller/runtime/action";
 import { buildStoppingCheck } from "../../../../../lib/controller/runtime/checks";
 import { summarizeInstances } from "../../../../../lib/controller/runtime/instance";
 import { Environment, Node } from "../../../../../lib/controller/runtime/node";
-import { summarizePod } from "../../../../../lib/controller/runtime/pod";
+import { Pod, summarizePod } from "../../../../../lib/controller/runtime/pod";
 import { buildContainer, buildPodObject, shop } from "../../../../support/controller/pod-objects";
 
 const hostIp = "10.0.0.1";
@@ -59,6 +59,22 @@ async function startNode() {
   }));
   return { state, podNames, node, advance, hides };
 }
+
+describe("a pod that was deleted by force", () => {
+  it("counts as running until another pod has its address, unless that is the node's", async () => {
+    async function getState(deleted: Pod, other: Partial<Pod>): Promise<string | undefined> {
+      const { node } = await startNode();
+      node.rememberDeleted(deleted, 0);
+      node.updatePod({ ...pod, uid: "new", phase: "live", services: ["stock"], ...other });
+      return node.matches[0]?.containers[0]?.state;
+    }
+
+    assert.equal(await getState(pod, {}), "exited");
+    assert.equal(await getState(pod, { ip: "10.1.0.2" }), "running");
+    assert.equal(await getState(pod, { phase: "ended" }), "running");
+    assert.equal(await getState({ ...pod, isHostNetwork: true }, {}), "running");
+  });
+});
 
 describe("the controller's changes on one node", () => {
   it("are retried at once if the event of a deleted substitute arrives during the attempt", async () => {

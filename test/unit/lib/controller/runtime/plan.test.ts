@@ -126,6 +126,36 @@ describe("the controller's plan", () => {
       assert.deepEqual(plan(evicted, [withPortCheck(false)]), ["deregister orders-1"]);
     });
 
+    describe("whose address another pod may get", () => {
+      const alive = [buildPod(1, running)];
+      const evicted = (msAgo: number) => [buildPod(1, { ...exited, finishedAt: now - msAgo }, { phase: "Failed" })];
+
+      it("does not wait for a closed port if it has seen the pod end", () => {
+        assert.deepEqual(planChange(alive, evicted(1000), one), ["hide orders-1 by port", "deregister orders-1"]);
+        assert.deepEqual(planChange(alive, evicted(1000), [withPortCheck(true)]), ["deregister orders-1"]);
+      });
+
+      it("does not deregister what a later pod may have registered", () => {
+        assert.deepEqual(planChange(evicted(1000), evicted(1000), [withPortCheck(true)]), []);
+        assert.deepEqual(planChange(alive, evicted(11_000), [withPortCheck(true)]), []);
+      });
+
+      it("expires the heartbeat once no container of the pod will run again", () => {
+        const expires = (after: readonly PodState[]) =>
+          planChange(alive, after, withHeartbeat).includes("expire-heartbeat orders-1");
+
+        assert.deepEqual(
+          {
+            evicted: expires(evicted(60_000)),
+            stopped: expires([buildPod(1, exited, { isTerminating: true })]),
+            draining: expires([buildPod(1, running, { isTerminating: true })]),
+            crashed: expires([buildPod(1, exited)]),
+          },
+          { evicted: true, stopped: true, draining: false, crashed: false },
+        );
+      });
+    });
+
     it("finishes what an earlier process began for a pod that it never saw", () => {
       const addedChecks = [{ id: "pod:terminating:other:orders-1", isPassing: false, hasResult: true }];
 
