@@ -1,5 +1,5 @@
 import { deepEqual, equal, match, notDeepEqual, ok, rejects } from "assert/strict";
-import { cpSync, writeFileSync } from "fs";
+import { cpSync, mkdirSync, readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import { formatPreview } from "../../cli/commands/preview/format";
 import { preview } from "../../cli/commands/preview/preview";
@@ -7,8 +7,9 @@ import { FixtureProviders, FixtureRun, prodServersOutputs, runFixture } from "..
 import { programDir } from "../../cli/project/paths";
 import { deriveAccessorId } from "../../lib/consul/acl/objects";
 import { getResource, listValidAccessorIds, readSecretData } from "../support/program/resources";
+import { prepareAgentData } from "../support/program/agent-init";
 import { addRequiredSettings } from "../support/program/edit";
-import { useTempDir } from "../support/runner/temp-dir";
+import { createTempDir, useTempDir } from "../support/runner/temp-dir";
 
 type Tree = Readonly<Record<string, unknown>>;
 
@@ -96,6 +97,17 @@ describe("a stack with existing servers", () => {
     }
     for (const name of ["gossipKey", "gossipKeys", "agentToken"]) equal(run.outputs[name]?.secret, true, name);
     equal(run.outputs.caCertificate?.secret, false);
+  });
+
+  it("turns the script checks in an old agent's data directory into TTL checks", async () => {
+    const directory = createTempDir();
+    const file = join(directory, "checks/report");
+    mkdirSync(join(directory, "checks"));
+    writeFileSync(file, JSON.stringify({ Check: { CheckID: "report" }, ChkType: { ScriptArgs: ["false"] } }));
+
+    await prepareAgentData(directory, "node-1");
+
+    deepEqual((JSON.parse(readFileSync(file, "utf8")) as Tree).ChkType, { TTL: "60s" });
   });
 
   it("rolls out a new credential through the canary, because it may be wrong", async () => {

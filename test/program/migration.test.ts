@@ -1,4 +1,4 @@
-import { deepEqual, doesNotMatch, equal, match, ok, rejects } from "assert/strict";
+import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { runFixture } from "../../cli/offline/fixtures";
 import { RegisteredResource } from "../../cli/offline/resource-recorder";
 import { requiredTagCount } from "../../lib/instance/tags";
@@ -50,14 +50,6 @@ describe("a stack that migrates a cluster with TLS", function () {
     for (const { inputs } of filterByType(resources, ":Instance")) {
       match(JSON.stringify(inputs.tags), /"consul-migration":"use\.[\w-]{8}\.[\w-]+"/);
     }
-  });
-
-  it("converts script checks on the nodes only during a migration", async () => {
-    const describeAgents = (resources: readonly RegisteredResource[]) =>
-      JSON.stringify(filterByType(resources, ":DaemonSet").map(({ inputs }) => inputs));
-
-    match(describeAgents(await run({})), /ChkType\.ScriptArgs/);
-    doesNotMatch(describeAgents((await runFixture("prod")).resources), /ChkType\.ScriptArgs/);
   });
 
   it("rejects an expired legacy CA, unless it no longer signs", async () => {

@@ -149,8 +149,8 @@ function buildDataInitContainer(
   settings: Settings,
   { image, resources }: KubernetesAgentsSettings,
 ): inputs.core.v1.Container {
-  // During a migration, the directory may come from a legacy agent.
-  const legacyChecks = settings.migration ? readScript("host/agent-pod/legacy-checks.sh") : "";
+  // The directory may come from a legacy agent, whatever the servers are.
+  const legacyChecks = readScript("host/agent-pod/legacy-checks.sh");
   const script = stripComments(legacyChecks + readScript("host/agent-pod/agent-data.sh"));
   return {
     name: "prepare-data",

@@ -5,10 +5,11 @@
 # check is critical until something reports a result (docs/operations/migration.md).
 set -eu
 # @include host/shared/json.sh
-find_json_parser
 
 for file in "$1"/checks/*; do
-  [ -f "$file" ] || continue
+  # This delays every start of the agent, and a parser takes much longer than grep.
+  grep -qs '"ScriptArgs":\[' "$file" || continue
+  find_json_parser
 
   # Consul skips a file that it cannot parse.
   fields=$(json_rows . ChkType.ScriptArgs Check.CheckID Check.Name Check.ServiceID Token <"$file" 2>/dev/null) ||
