@@ -9,12 +9,12 @@ import { getCacheHome } from "../../cli/tools/go-build";
 import { createOnce } from "../../cli/tools/lock";
 
 /** A client of docs/reference/clients.md. */
-type Client = "dubbo" | "micronaut" | "spring-caller" | "spring-gateway" | "patroni";
+type Client = "dubbo" | "micronaut" | "spring-caller" | "spring-gateway" | "spring-grpc" | "patroni";
 
 /** An application that must be compiled, or have its dependencies installed, before it can run. */
 export type Example =
   | "spring-app"
-  | `spring-stock${"" | "-2.2" | "-3.1" | "-4.3" | "-5.0"}`
+  | `spring-stock${"" | "-2.2" | "-3.1" | "-3.1.4" | "-4.3" | "-5.0"}`
   | "python-app"
   | "go-app"
   | "node-app"
@@ -70,6 +70,11 @@ const recipes: Readonly<Record<Example, Recipe>> = {
   "spring-stock": maven,
   "spring-stock-2.2": { ...maven, directory: "examples/spring-stock", build: [...maven.build, "--file=pom-2.2.xml"] },
   "spring-stock-3.1": { ...maven, directory: "examples/spring-stock", build: [...maven.build, "--file=pom-3.1.xml"] },
+  "spring-stock-3.1.4": {
+    ...maven,
+    directory: "examples/spring-stock",
+    build: [...maven.build, "--file=pom-3.1.xml", "-Dspring-cloud.version=2021.0.8"],
+  },
   "spring-stock-4.3": { ...maven, directory: "examples/spring-stock", build: [...maven.build, "--file=pom-4.3.xml"] },
   "spring-stock-5.0": { ...maven, directory: "examples/spring-stock", build: [...maven.build, "--file=pom-5.0.xml"] },
   "python-app": pip,
@@ -83,6 +88,7 @@ const recipes: Readonly<Record<Example, Recipe>> = {
   micronaut: { ...mavenClasses, directory: "test/support/clients/micronaut" },
   "spring-caller": { ...mavenClasses, directory: "test/support/clients/spring-caller" },
   "spring-gateway": { ...mavenClasses, directory: "test/support/clients/spring-gateway" },
+  "spring-grpc": { ...mavenClasses, directory: "test/support/clients/spring-grpc" },
   patroni: { ...pip, directory: "test/support/clients/patroni" },
 };
 

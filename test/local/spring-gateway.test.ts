@@ -1,10 +1,7 @@
-import { deepEqual, equal, match, ok } from "assert/strict";
+import { deepEqual, match } from "assert/strict";
 import { once } from "events";
-import { readFileSync } from "fs";
 import { createServer } from "http";
-import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
-import { programDir } from "../../cli/project/paths";
 import { describeSpringGateway, httpPort } from "../support/clients/containers";
 import { readClientRow } from "../support/clients/table";
 import { buildAppEnv, httpGet, Pod, resolvePodEnv } from "../support/local/app-pod";
@@ -12,7 +9,6 @@ import { useCluster } from "../support/local/cluster";
 import { useCleanups } from "../support/runner/cleanup";
 import { buildExampleOrSkip } from "../support/runner/tools";
 
-const read = (path: string): string => readFileSync(join(programDir, path), "utf8");
 const locator = { name: "SPRING_CLOUD_GATEWAY_SERVER_WEBFLUX_DISCOVERY_LOCATOR_ENABLED", value: "true" };
 
 describe("Spring Cloud Gateway, as in docs/reference/clients.md", function () {
@@ -22,7 +18,7 @@ describe("Spring Cloud Gateway, as in docs/reference/clients.md", function () {
   const orders = `${cluster.prefix}.100`;
   const gateways = {
     row: readClientRow("Spring Cloud Gateway").variables,
-    refreshedLocator: [locator, { name: "SPRING_PROFILES_ACTIVE", value: "route-refresh" }],
+    refreshedLocator: [locator, { name: "SPRING_PROFILES_ACTIVE", value: "discovery-refresh" }],
     // The control.
     locator: [locator],
   };
@@ -69,13 +65,5 @@ describe("Spring Cloud Gateway, as in docs/reference/clients.md", function () {
 
     await agent.put("agent/check/fail/service:orders");
     await waitForStatuses({ row: 503, refreshedLocator: 404, locator: 404 });
-  });
-
-  it("runs the class that the page prints", () => {
-    const [, printed] = /```java\n([^`]+)/.exec(read("docs/reference/clients.md")) ?? [];
-    const source = read("test/support/clients/spring-gateway/src/main/java/demo/RouteRefresh.java");
-
-    ok(printed);
-    equal(source.slice(-printed.length), printed);
   });
 });

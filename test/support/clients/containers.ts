@@ -28,7 +28,7 @@ function writeConfig(name: string, content: string | object): string {
   return file;
 }
 
-function buildJavaCommand(build: string, ...options: string[]): string[] {
+export function buildJavaCommand(build: string, ...options: string[]): string[] {
   const startQuickly = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx256m"];
   return ["java", ...startQuickly, ...options, "-cp", `${build}/classes:${build}/dependency/*`, "demo.App"];
 }

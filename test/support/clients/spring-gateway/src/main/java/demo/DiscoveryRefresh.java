@@ -1,6 +1,6 @@
 package demo;
 
-import org.springframework.cloud.gateway.event.RefreshRoutesEvent;
+import org.springframework.cloud.client.discovery.event.HeartbeatEvent;
 import org.springframework.context.ApplicationContext;
 import org.springframework.context.annotation.Configuration;
 import org.springframework.context.annotation.Profile;
@@ -8,14 +8,14 @@ import org.springframework.scheduling.annotation.EnableScheduling;
 import org.springframework.scheduling.annotation.Scheduled;
 
 // As in docs/reference/clients.md.
-@Profile("route-refresh")
+@Profile("discovery-refresh")
 @Configuration
 @EnableScheduling
-class RouteRefresh {
+class DiscoveryRefresh {
   private final ApplicationContext context;
 
-  RouteRefresh(ApplicationContext context) { this.context = context; }
+  DiscoveryRefresh(ApplicationContext context) { this.context = context; }
 
   @Scheduled(fixedDelay = 5000)
-  void refresh() { context.publishEvent(new RefreshRoutesEvent(this)); }
+  void refresh() { context.publishEvent(new HeartbeatEvent(this, System.nanoTime())); }
 }
