@@ -23,7 +23,7 @@ config:
   consul:dns:
     coredns: patch
     clusterIp: 172.23.10.53
-  # Applications on Spring Cloud Consul before 3.1.3 need http-check (docs/reference/spring.md).
+  # Applications on Spring Cloud Consul before 4.0 need http-check (docs/reference/spring.md).
   consul:springDiscovery: heartbeat
   consul:apps:
     - name: orders

@@ -41,7 +41,7 @@ const requiredSettings: readonly RequiredSetting[] = [
     deployedValue: "none",
     lines: {
       deployed: "`consul:springDiscovery: none`",
-      recommended: "heartbeat, or http-check for Spring Cloud Consul before 3.1.3",
+      recommended: "heartbeat, or http-check for Spring Cloud Consul before 4.0",
     },
     formatPage: () => formatDocsPath("reference/spring.md"),
   },

@@ -1,8 +1,9 @@
 import { deepEqual, equal, ok, rejects } from "assert/strict";
 import { unzipSync } from "fflate";
-import { readFileSync, writeFileSync } from "fs";
+import { mkdirSync, readFileSync, rmdirSync, writeFileSync } from "fs";
 import { connect, Socket } from "net";
 import { join } from "path";
+import { setTimeout as sleep } from "timers/promises";
 import { buildAppRules, buildGrantObjects } from "../../lib/consul/acl/applications";
 import { SpringDiscovery } from "../../lib/apps/spring-environment";
 import { buildAppEnv, httpGet, Pod, resolvePodEnv, runHook } from "../support/local/app-pod";
@@ -10,6 +11,7 @@ import { useCluster } from "../support/local/cluster";
 import { buildSpringCommand } from "../support/local/spring";
 import { buildExampleOrSkip } from "../support/runner/tools";
 import { classifiedProperties, relevantProperty } from "../support/fixtures/spring-properties";
+import { readProjectFile } from "../support/project/project-files";
 import { itWeekly } from "../support/runner/scope";
 
 // Real Spring with settings of its own. test/local/pod-hook.test.ts tests the hooks without a JVM.
@@ -22,6 +24,7 @@ const discovery = "spring.cloud.consul.discovery";
 const examples = {
   "2.2": "spring-stock-2.2",
   "3.1": "spring-stock-3.1",
+  "3.1.4": "spring-stock-3.1.4",
   "4.3": "spring-stock-4.3",
   "5.0": "spring-stock-5.0",
   "5.1": "spring-stock",
@@ -186,6 +189,51 @@ describe("a Spring service with settings of its own", function () {
     await start(this, "3.1", "http-check", [...configImport, "spring.config.import=consul:"]);
 
     equal((await httpGet(address, "/")).body, "hello");
+  });
+
+  describe("whose health is DOWN", () => {
+    /** The mode that the comment in a stack file tells the users of that version to set. */
+    function chooseMode(version: string): SpringDiscovery {
+      const [, first = ""] = /Consul before (\S+) need http-check/.exec(readProjectFile("Pulumi.prod.yaml")) ?? [];
+      return version.localeCompare(first, "en", { numeric: true }) < 0 ? "http-check" : "heartbeat";
+    }
+
+    /** @returns the folder without which its health is DOWN */
+    async function startAndFail(context: Mocha.Context, version: keyof typeof examples, mode: SpringDiscovery) {
+      const folder = join(dir, `${version}-${mode}`);
+      mkdirSync(folder);
+      const own = version === "3.1.4" ? [...configImport, "spring.config.import=consul:"] : [];
+      await start(context, version, mode, [...own, `management.health.diskspace.path=${folder}`]);
+      await waitUntilDiscoverable(true);
+
+      rmdirSync(folder);
+      equal((await httpGet(address, "/actuator/health")).status, 503);
+      return folder;
+    }
+
+    const waitUntilDiscoverable = (expected: boolean) =>
+      cluster.waitFor("discovery ignores the health", async () => equal(await isDiscoverable(), expected), 45);
+
+    for (const [version, test] of [
+      ["3.1.4", it],
+      ["4.3", itWeekly],
+      ["5.1", it],
+    ] as const) {
+      test(`leaves discovery and returns, with the mode that is recommended for ${version}`, async function () {
+        const folder = await startAndFail(this, version, chooseMode(version));
+        await waitUntilDiscoverable(false);
+
+        mkdirSync(folder);
+        await waitUntilDiscoverable(true);
+      });
+    }
+
+    itWeekly("stays in discovery with heartbeat on 3.1.4, for longer than its TTL", async function () {
+      await startAndFail(this, "3.1.4", "heartbeat");
+      await sleep(25_000);
+
+      ok(await isDiscoverable());
+    });
   });
 
   it("passes its HTTP check with Actuator at / and health at another path", async function () {
