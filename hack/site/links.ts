@@ -105,7 +105,7 @@ export function buildSidebar(indexPath: string, markdown: string): SidebarGroup<
 }
 
 /**
- * The reference and the contributors' pages are in English, but the Chinese site has copies, so that readers keep their
+ * Most of the reference and the contributors' pages are in English, but the Chinese site has copies, so that readers keep their
  * sidebar and can search the reference. Points a link from a Chinese page at the copy.
  * @param page the site path of the page that contains the link
  */

@@ -1,7 +1,7 @@
 // Which pages are translated, and where their translations are.
 
-/** The reference, much of which is generated, and the contributors' pages are not translated. */
-const translatedPages = /^docs\/(README|(tutorials|operations|runbooks)\/.+)\.md$/;
+/** Of the reference, only the pages that decide whether a service works are translated. The contributors' pages are not. */
+const translatedPages = /^docs\/(README|(tutorials|operations|runbooks)\/.+|reference\/(spring|clients))\.md$/;
 
 /** A summary rather than a full translation. */
 export const japaneseReadme = "README.ja.md";

@@ -50,7 +50,7 @@ export function listTranslations(): string[] {
 export function checkTranslation(file: string): string[] {
   const englishFile = findEnglishSource(file) ?? "";
   const isRequired = findChinesePage(englishFile) !== undefined && exists(englishFile);
-  if (!isRequired) return [`${file} translates no README, tutorial, operation or runbook: delete it`];
+  if (!isRequired) return [`${file} translates no page that hack/site/translated-pages.ts lists: delete it`];
   if (!exists(file)) return [`${file} is missing: translate ${englishFile}`];
 
   const english = { file: englishFile, text: read(englishFile) };

@@ -8,20 +8,28 @@ import {
   listTranslations,
   stampRevision,
 } from "../../../../hack/site/translations";
+import { findChinesePage } from "../../../../hack/site/translated-pages";
 import { runCommand } from "../../../support/cli/run-command";
 
 // Whether the committed translations are current is checked for a release, by `npm run translations`.
 describe("checking translations", () => {
-  it("requires them for the README, the index, tutorials, operations and runbooks", () => {
+  it("requires them for the README, the index, tutorials, operations, runbooks and part of the reference", () => {
     const parts = listTranslations().map((file) => file.split("/")[2] ?? file);
 
     deepEqual(
       [...new Set(parts)],
-      ["README.ja.md", "README.zh-CN.md", "README.md", "operations", "runbooks", "tutorials"],
+      ["README.ja.md", "README.zh-CN.md", "README.md", "operations", "reference", "runbooks", "tutorials"],
     );
   });
 
-  it("rejects the translation of a reference page, or of a page that was removed", () => {
+  it("requires the reference pages for Spring and other clients", () => {
+    deepEqual(
+      ["spring", "clients", "controller"].map((name) => findChinesePage(`docs/reference/${name}.md`)),
+      ["docs/zh/reference/spring.md", "docs/zh/reference/clients.md", undefined],
+    );
+  });
+
+  it("rejects the translation of another reference page, or of a page that was removed", () => {
     match(checkTranslation("docs/zh/reference/cli.md").join(), /delete it$/);
     match(checkTranslation("docs/zh/operations/removed.md").join(), /delete it$/);
   });
