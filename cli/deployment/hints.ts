@@ -1,6 +1,6 @@
 // The parts of a message that depend on which deployment it is about.
 
-import { formatCommand, formatSecretCommand } from "../../lib/util/hints";
+import { formatCommand, formatSecretCommand, formatUpCommand } from "../../lib/util/hints";
 import { shortenReference } from "../../lib/util/stack-reference";
 import { ClusterDirectory } from "../local-cluster/cluster-directory";
 import type { Stack } from "./stack";
@@ -29,7 +29,7 @@ export function formatDeployHint(
 ): string {
   if (directory !== undefined) return `restart \`${formatCommand("start")}\``;
 
-  return `run \`${["pulumi up", ...flags, "-s", reference].join(" ")}\``;
+  return `run \`${formatUpCommand(reference, ...flags)}\``;
 }
 
 /** Like `formatDeployHint`, for agents, which another stack may manage. */

@@ -4,7 +4,7 @@ import { parseState, unknownValue } from "../../components/pulumi/decrypted-stat
 import { CloudConfig } from "../../lib/alicloud/config";
 import { listInstanceIds } from "../../lib/state/cluster-state";
 import { deletionProtectionSuffix } from "../../lib/state/resource-names";
-import { formatCommand, packaged } from "../../lib/util/hints";
+import { formatCommand, formatUpCommand, packaged } from "../../lib/util/hints";
 import { PulumiError } from "../../lib/util/pulumi-cli";
 import { getNameOfStack } from "../../lib/util/stack-reference";
 import { parseUrn } from "../../lib/util/urn";
@@ -100,7 +100,7 @@ export class UnfinishedDeploymentError extends Error {
     readonly settings: PlainSettings,
     readonly cloud: CloudConfig,
   ) {
-    super(`the first deployment of ${stackRef} has not finished: run \`pulumi up -s ${stackRef}\` to resume`);
+    super(`the first deployment of ${stackRef} has not finished: run \`${formatUpCommand(stackRef)}\` to resume`);
   }
 }
 
@@ -155,7 +155,7 @@ export async function readOutputs(stackRef: string, options: StackOptions): Prom
 
   if (outputs.outputsVersion === undefined) {
     throw new Error(
-      `${stackRef} has no deployed Consul cluster. If it is the Consul stack, run \`pulumi up -s ${stackRef}\` first. ` +
+      `${stackRef} has no deployed Consul cluster. If it is the Consul stack, run \`${formatUpCommand(stackRef)}\` first. ` +
         "In another project, pass the Consul stack's full name: --stack ORGANIZATION/PROJECT/STACK",
     );
   }
@@ -184,7 +184,7 @@ function checkManagementToken(stackRef: string, { managementToken }: DeployedClu
 
   throw new Error(
     `the outputs of ${stackRef} lack the management token, because a destroy or an update was incomplete: ` +
-      `run \`pulumi up -s ${stackRef}\`, without --target, to store it again`,
+      `run \`${formatUpCommand(stackRef)}\`, without --target, to store it again`,
   );
 }
 
@@ -318,14 +318,14 @@ function readComponent(
 
 function checkOutputsVersion(stackRef: string, outputs: DeployedCluster["outputs"]): void {
   if (outputs.outputsVersion === undefined) {
-    throw new Error(`the stack is not deployed: run \`pulumi up -s ${stackRef}\` first`);
+    throw new Error(`the stack is not deployed: run \`${formatUpCommand(stackRef)}\` first`);
   }
   if (outputs.outputsVersion !== outputsVersion) throw createReleaseMismatchError(stackRef);
 }
 
 function createReleaseMismatchError(stackRef: string): Error {
   return new Error(
-    `${stackRef} was deployed by a different release of this program: run \`pulumi up -s ${stackRef}\` first`,
+    `${stackRef} was deployed by a different release of this program: run \`${formatUpCommand(stackRef)}\` first`,
   );
 }
 

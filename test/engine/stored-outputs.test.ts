@@ -152,7 +152,7 @@ describe("the stored outputs of the stack that `init` writes", function () {
 
     for (const command of ["status", "logs consul-1", "secret managementToken", "exec -- consul members"]) {
       const text = await project.expectFailure(`${cli} ${command.replace(/^\w+/, `$& ${stack}`)}`);
-      match(text, /(lack the management token|no secret managementToken).* run `pulumi up -s init-prod`/, command);
+      match(text, /(lack the management token|no secret managementToken).* run `pulumi up -s init-prod /, command);
     }
 
     await project.expectSuccess(project.up);

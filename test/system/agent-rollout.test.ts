@@ -138,7 +138,7 @@ describe("agent rollout on a real API server", function () {
     const readProblems = async () => (await readCacheHealth(kube.kubeconfigFile)).problems.join("\n");
 
     it("fails if no cache starts, and `status` names the nodes", async () => {
-      match(await readProblems(), /consul-cache does not exist; run `pulumi up --refresh -s prod`/);
+      match(await readProblems(), /consul-cache does not exist; run `pulumi up -s prod --refresh /);
 
       await rejects(rollOutCache(kube, missingImage), failure);
       match(await readProblems(), /^nodes have no ready cache: cn-hangzhou/);
