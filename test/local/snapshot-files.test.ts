@@ -12,7 +12,7 @@ const keyCount = 8;
 
 describe("files.sh in a pod, with a real snapshot of five servers and 2 MiB of keys", function () {
   this.timeout("5m");
-  const cluster = useCluster({ servers: 5, agents: 0 });
+  const cluster = useCluster({ servers: 5 });
   let snapshot: Buffer;
   let metadata: { Index: number; Configuration: { Servers: unknown[] } };
 
