@@ -11,6 +11,7 @@ import { createAgentTransport } from "../../lib/kubernetes/pod-transport";
 import { connectsThroughAgents } from "../../settings/blocks/servers";
 import { Bucket } from "./bucket";
 import { resolveClusterAccess } from "./cluster-access";
+import { guardClient, watchLeader } from "./leader";
 import { readServersStack } from "./servers-stack";
 import { createEcsPlatform } from "./servers/ecs";
 import { createKubernetesPlatform } from "./servers/kubernetes";
@@ -79,7 +80,7 @@ export function createDeployment(stack: Stack, options: DeploymentOptions = {}):
       return (servers ??= createServers(stack, selectPlatform(deployment)));
     },
     get consul() {
-      return (consul ??= connectToConsul(deployment));
+      return (consul ??= guardClient(connectToConsul(deployment), watchLeader(deployment)));
     },
     kubernetes: () => (kubernetes ??= connectToKubernetes(deployment)),
   };

@@ -10,6 +10,7 @@ import { retryTransient } from "../../lib/consul/api/retry";
 import { formatCommand } from "../../lib/util/hints";
 import { formatStackOptions } from "../deployment/hints";
 import type { Deployment } from "../deployment/deployment";
+import { NoLeaderError, requireLeader, watchLeader } from "../deployment/leader";
 import { throwAsUsageError, UsageError } from "../framework/command";
 import { decideOnPlan, PlanOptions } from "../framework/confirm";
 import { formatOutput, showProgress } from "../framework/output";
@@ -117,11 +118,13 @@ async function confirmAndApply(run: Run): Promise<PlanStatus> {
 /** @param confirmed the plan that the user has seen, unless --yes approves any */
 async function applyUnderLock(run: Run, confirmed: Plan | undefined): Promise<PlanStatus> {
   const { operation, interrupted } = run;
-  const lock = openLock(run);
+  const ended = new AbortController();
+  const stopped = AbortSignal.any([interrupted, ended.signal]);
+  const lock = openLock(operation, stopped);
   const signal = AbortSignal.any([interrupted, lock.lost]);
 
   try {
-    await abandonOnAbort(interrupted, () => takeLock(run, lock));
+    await abandonOnAbort(interrupted, () => requireLeaders(operation, takeLock(operation, lock, stopped)));
 
     run.plan = await abandonOnAbort(signal, () => operation.plan({ signal, lock }));
     if (confirmed === undefined) showPlan(run);
@@ -131,20 +134,29 @@ async function applyUnderLock(run: Run, confirmed: Plan | undefined): Promise<Pl
     run.plan = addWarnings(run.plan, (await run.plan.listFinalWarnings?.()) ?? []);
     return "done";
   } finally {
+    ended.abort();
     await lock.release();
   }
 }
 
-function openLock({ operation, interrupted }: Run): OperationLock {
-  const { clusters, name, repairs } = operation;
+function openLock({ clusters, name, repairs }: Operation, signal: AbortSignal): OperationLock {
   try {
-    return createClusterLock(clusters, { activity: name, isRepair: repairs, signal: interrupted });
+    return createClusterLock(clusters, { activity: name, isRepair: repairs, signal });
   } catch (error) {
     throwAsUsageError(error);
   }
 }
 
-async function takeLock({ operation, interrupted }: Run, lock: OperationLock): Promise<void> {
+async function requireLeaders({ clusters, repairs }: Operation, locking: Promise<void>): Promise<void> {
+  if (repairs) return locking;
+
+  const watching = clusters.map((cluster) => requireLeader(watchLeader(cluster), () => locking));
+  await Promise.all([locking, ...watching]).catch((cause: unknown) => {
+    throw cause instanceof NoLeaderError ? new UsageError(`${cause.message}. Nothing was changed`, { cause }) : cause;
+  });
+}
+
+async function takeLock(operation: Operation, lock: OperationLock, signal: AbortSignal): Promise<void> {
   const obstacle = await holdIfAvailable(lock).catch(throwAsUsageError);
   if (obstacle === undefined) return;
   if (operation.repairs) {
@@ -154,13 +166,13 @@ async function takeLock({ operation, interrupted }: Run, lock: OperationLock): P
 
   // The cluster cannot store the lock. Planning lets the command throw its own, more specific error. If it throws none,
   // the cause may be an election, so the lock is worth a retry.
-  await operation.plan({ signal: interrupted, lock: undefined });
+  await operation.plan({ signal, lock: undefined });
 
   const hold = () =>
     lock.hold().catch((error: unknown) => {
       throw error instanceof LockUnavailableError ? error.cause : error;
     });
-  await retryTransient(hold, interrupted).catch((cause: unknown) => {
+  await retryTransient(hold, signal).catch((cause: unknown) => {
     if (cause instanceof LockedError) throwAsUsageError(cause);
 
     const { message } = cause as Error;

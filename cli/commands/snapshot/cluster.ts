@@ -1,16 +1,15 @@
 import { parseResponse, Request } from "../../../lib/consul/api/client";
 import { LiveCluster, readCluster, ReadClusterOptions } from "../../../lib/snapshots/cluster";
 import { retryTransient } from "../../../lib/consul/api/retry";
-import { formatCommand } from "../../../lib/util/hints";
+import { formatCommand, formatDocsPath } from "../../../lib/util/hints";
 import { Host } from "../../../lib/transport/transport";
 import { formatStackOptions } from "../../deployment/hints";
 import type { Deployment } from "../../deployment/deployment";
+import { NoLeaderError, requireLeader, watchLeader } from "../../deployment/leader";
 
 export interface LeaderCluster extends LiveCluster {
   readonly leader: Host;
 }
-
-export class NoLeaderError extends Error {}
 
 /** Waits for a leader that has finished initializing, including its CA. */
 export async function waitForCluster(
@@ -23,11 +22,13 @@ export async function waitForCluster(
   // An error here is not about the leader: the credentials are invalid, or the local cluster is not running.
   await servers.list();
 
-  const options = { waitSeconds, signal, avoid: settings.gate.skip };
-  const { leader, ...cluster } = await readCluster(servers, options).catch((cause: unknown) => {
+  const read = (abandoned: AbortSignal) =>
+    readCluster(servers, { waitSeconds, signal: signal ?? abandoned, avoid: settings.gate.skip });
+  const { leader, ...cluster } = await requireLeader(watchLeader(deployment), read).catch((cause: unknown) => {
     signal?.throwIfAborted();
-    const hint = `Repair the cluster first: run \`${status}\``;
-    throw new NoLeaderError(`cannot reach the leader: ${(cause as Error).message}. ${hint}`, { cause });
+    const hint = `Repair the cluster first: run \`${status}\`, and see ${formatDocsPath("runbooks/quorum-lost.md")}`;
+    const reason = cause instanceof NoLeaderError ? cause.message : `${(cause as Error).message}. ${hint}`;
+    throw new NoLeaderError(`cannot reach the leader: ${reason}`, { cause });
   });
   if (leader === undefined) {
     throw new Error(`the leader is not a running server of this stack: run \`${status}\``);

@@ -4,12 +4,13 @@ import { summarizeSnapshot } from "../../../lib/snapshots/summary";
 import { formatCommand } from "../../../lib/util/hints";
 import { Host } from "../../../lib/transport/transport";
 import { formatReference, formatStackOptions } from "../../deployment/hints";
+import { NoLeaderError } from "../../deployment/leader";
 import { showProgress } from "../../framework/output";
 import { SnapshotContext } from "../../snapshots/context";
 import { prepareLocalSnapshots, readRecordedClusterId } from "../../snapshots/data-loss";
 import { formatBytes, formatCount } from "../../snapshots/format";
 import { downloadFile, removeRemoteFile, uploadFromServer } from "../../snapshots/transfer";
-import { NoLeaderError, waitForCluster } from "./cluster";
+import { waitForCluster } from "./cluster";
 import { checkDestination, writeDestination } from "./destination";
 import { SnapshotResult } from "./result";
 

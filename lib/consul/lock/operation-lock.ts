@@ -38,7 +38,7 @@ export interface LockArgs {
   /** A repair may go through an outage of any length, so it loses the lock only if that is seen to be taken or removed. */
   readonly isRepair?: boolean | undefined;
   readonly onProgress: (line: string) => void;
-  /** Ends the wait for an abandoned lease. */
+  /** Ends an attempt to take the lock, including the wait for an abandoned lease. */
   readonly signal?: AbortSignal | undefined;
   readonly leaseMs?: number;
 }
@@ -139,6 +139,9 @@ class Lease implements OperationLock {
   }
 
   async release(): Promise<void> {
+    // A read may still be waiting for a leader. No write has been sent, and none follows after the abort.
+    if (this.self === undefined && this.args.signal?.aborted) return;
+
     // A retry in this process need not wait for a renewal that is still under way.
     if (this.self) heldIds.delete(this.self.id);
 
