@@ -54,14 +54,26 @@ export async function openSnapshotFile(file: string): Promise<Snapshot> {
 /**
  * Finds a snapshot, copies it to this machine and verifies it.
  * @param operand an ID, a unique prefix of one, a file, or `latest`
+ * @param asOf makes `latest` the snapshot that was the latest at that time
  */
-export async function fetchSnapshot(context: SnapshotContext, operand: string): Promise<Snapshot> {
+export async function fetchSnapshot(context: SnapshotContext, operand: string, asOf?: Date): Promise<Snapshot> {
   if (isFileOperand(operand)) return openSnapshotFile(operand);
 
   showProgress("listing the snapshots");
   const inventory = await listSnapshots(context);
-  if (operand === "latest") return fetchLatest(context, inventory);
+  if (operand === "latest") return fetchLatest(context, asOf ? omitLater(inventory, asOf) : inventory);
   return downloadSnapshot(context.workspace, findById(inventory, operand));
+}
+
+/** @throws if that leaves no candidate for `latest`. A later snapshot would hide the changes that precede it. */
+export function omitLater(inventory: Inventory, time: Date): Inventory {
+  const candidates = inventory.snapshots.filter(isLatestCandidate);
+  const snapshots = candidates.filter(({ taken }) => Number(taken) <= time.getTime());
+  const oldest = candidates.at(-1);
+  if (snapshots.length > 0 || oldest === undefined) return { ...inventory, snapshots };
+
+  const message = `no snapshot is as old as --since. Pass a later time, or the oldest snapshot: ${oldest.id}`;
+  throw new Error([message, ...inventory.warnings].join("\n"));
 }
 
 /** A safety snapshot holds what a restore was meant to undo, so it is never `latest`. */

@@ -4,6 +4,7 @@ import { tmpdir } from "os";
 import { join } from "path";
 import { createSnapshotCommand } from "../../cli/commands/snapshot/command";
 import type { Difference } from "../../lib/restore/differences";
+import { parseSnapshotTime } from "../../lib/snapshots/files";
 import { runCommand } from "../support/cli/run-command";
 import { Token, useSnapshotCluster } from "../support/local/snapshot-cluster";
 import { useTempDir } from "../support/runner/temp-dir";
@@ -102,6 +103,12 @@ describe("snapshot diff", function () {
 
   it("finds nothing since the latest snapshot", async () => {
     deepEqual(await run("latest", ...stack), { code: 0, output: `0 differences from ${ids.after} to now.\n` });
+  });
+
+  it("starts at the last snapshot before --since", async () => {
+    const since = parseSnapshotTime(ids.before)?.toISOString() ?? "";
+
+    deepEqual((await listDifferences("--since", since, ...stack)).sort(), expected);
   });
 
   it("compares two files without a stack", async () => {

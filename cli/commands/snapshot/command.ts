@@ -21,6 +21,9 @@ are. The restore's writes are not atomic: if the restore is interrupted, run it 
 const exitCodes =
   "Exit code: 0 on success, 1 if it failed, is incomplete or was cancelled, 2 on a usage error, 130 after Ctrl-C.";
 
+const sinceOption = (description: string) =>
+  new Option("--since <time>", description).argParser((text) => parseSince(text, new Date()));
+
 const createSave = () =>
   createAction("save", ["before.snap"])
     .summary("take a snapshot")
@@ -62,9 +65,7 @@ const createGet = () =>
     .argument("[key]", "a key, or a prefix")
     .option("--keys", "list the keys that start with <key>, even without a final slash")
     .addOption(new Option("--history <key>", "in place of the arguments: list this key's values").conflicts("keys"))
-    .option("--since <time>", "with --history: start at a time ago, such as 2d, or at an RFC 3339 time", (text) =>
-      parseSince(text, new Date()),
-    );
+    .addOption(sinceOption("with --history: start at a time ago, such as 2d, or at an RFC 3339 time"));
 
 const diffHelp = `Name every key, config entry, prepared query, external node, service and ACL object that was added, \
 changed or removed since a snapshot. Prints no value and no secret, and keeps no copy of a snapshot.
@@ -72,11 +73,19 @@ changed or removed since a snapshot. Prints no value and no secret, and keeps no
 Comparing two snapshots needs no quorum, and comparing two files needs no stack.`;
 
 const createDiff = () =>
-  createAction("diff", ["latest", "20270601T061700Z-consul-1 20270602T061700Z-consul-1", "before.snap after.snap"])
+  createAction("diff", [
+    "latest",
+    "--since 2h",
+    "20270601T061700Z-consul-1 20270602T061700Z-consul-1",
+    "before.snap after.snap",
+  ])
     .summary("name what has changed since a snapshot")
     .description(diffHelp)
-    .argument("<snapshot>", snapshotHelp)
-    .argument("[later]", "the snapshot to compare it with (default: the cluster as it is now)");
+    .argument("[snapshot]", snapshotHelp)
+    .argument("[later]", "the snapshot to compare it with (default: the cluster as it is now)")
+    .addOption(
+      sinceOption("in place of the arguments: the last snapshot before a time ago, such as 2h, or an RFC 3339 time"),
+    );
 
 const restoreExamples = [
   "latest --dry-run",

@@ -18,9 +18,13 @@ import { defaultRelease } from "./verify";
 
 type Side = ClusterState & Pick<Snapshot, "id" | "warnings">;
 
-export async function diffWithCluster(context: SnapshotContext, operand: string): Promise<SnapshotResult> {
-  const snapshot = await fetchSnapshot(context, operand);
+export async function diffWithCluster(
+  context: SnapshotContext,
+  operand: string,
+  since?: Date,
+): Promise<SnapshotResult> {
   const cluster = await waitForCluster(context);
+  const snapshot = await fetchSnapshot(context, operand, since);
 
   const capture = await captureCluster(context, cluster);
   const live = await readLiveObjects(context, { snapshot, capture });

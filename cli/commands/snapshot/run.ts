@@ -67,10 +67,14 @@ const actions = {
     return get(snapshot, key, options);
   },
 
-  diff: async (from = "latest", options, workspace) => {
+  diff: async (operand, options, workspace) => {
+    const { stack, since, secondOperand: to } = options;
+    if ((operand === undefined) === (since === undefined))
+      throw new UsageError("diff needs either SNAPSHOT or --since");
+
     const { diffFiles, diffSnapshots, diffWithCluster } = await import("./diff");
-    const { stack, secondOperand: to } = options;
-    if (to === undefined) return diffWithCluster(await connect(options, workspace), from);
+    const from = operand ?? "latest";
+    if (to === undefined) return diffWithCluster(await connect(options, workspace), from, since);
 
     if (stack === undefined && [from, to].every(isFileOperand)) return diffFiles(workspace, from, to);
     return diffSnapshots(await connect(options, workspace), from, to);

@@ -1,6 +1,6 @@
-import { deepEqual } from "assert/strict";
+import { deepEqual, throws } from "assert/strict";
 import { StoredSnapshot } from "../../../../cli/snapshots/inventory";
-import { preferUploaded } from "../../../../cli/snapshots/select";
+import { omitLater, preferUploaded } from "../../../../cli/snapshots/select";
 import { parseSnapshotTime } from "../../../../lib/snapshots/files";
 
 function createSnapshot(id: string, ...locations: string[]): StoredSnapshot {
@@ -34,4 +34,18 @@ describe("preferUploaded", () => {
       deepEqual(preferUploaded([follower, other]), [follower, other]);
     });
   }
+});
+
+describe("omitLater", () => {
+  const ids = ["20270601T121700Z-consul-1", "20270601T061700Z-consul-1", "20270601T001700Z-consul-1.safety"];
+  const inventory = { snapshots: ids.map((id) => createSnapshot(id, "bucket")), warnings: [] };
+  const listAsOf = (time: string): string[] => omitLater(inventory, new Date(time)).snapshots.map(({ id }) => id);
+
+  it("keeps the snapshots from before the time, which lack every later change", () => {
+    deepEqual(listAsOf("2027-06-01T12:00:00Z"), ["20270601T061700Z-consul-1"]);
+  });
+
+  it("names the oldest snapshot if all are later", () => {
+    throws(() => listAsOf("2027-06-01T06:00:00Z"), /no snapshot is as old as --since.*20270601T061700Z-consul-1$/);
+  });
 });

@@ -52,6 +52,8 @@ describe("the command line of snapshot", function () {
       "get --history config/a --keys": /cannot be used with/,
       "get --history config/a --from ./a.snap": /--history needs --from oss:/,
       "get latest config/a --since 2d": /--since applies only with --history/,
+      diff: /diff needs either SNAPSHOT or --since/,
+      "diff latest --since 2h": /diff needs either SNAPSHOT or --since/,
       "diff prod": /diff SNAPSHOT --stack prod`/,
       "diff ./missing.snap ./other.snap": /missing.snap does not exist/,
       "restore latest --with-user-tokens": /only to restore --from/,
