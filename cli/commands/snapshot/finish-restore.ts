@@ -13,6 +13,7 @@ import { formatUndoCommand } from "../../snapshots/hints";
 import { acceptCluster } from "./accept-loss";
 import { renewAgentCertificates } from "./agent-certificates";
 import { sendAll, waitForCluster } from "./cluster";
+import { hasReplacedCa } from "./pending";
 import { SnapshotResult } from "./result";
 
 /** After Consul's own restore, followers receive the whole snapshot from the leader. */
@@ -29,8 +30,8 @@ export async function finishRestore(
   showProgress("verifying the CA and each server's copy of the data");
   // Agents need the CA for their certificates.
   const cluster = await abandonOnAbort(signal, () => waitForCluster(context, { signal }));
-  const { clusterId, leader, rootId } = cluster;
-  if (rootId !== "" && rootId !== pending.rootId) await renewAgentCertificates(context, signal);
+  const { clusterId, leader } = cluster;
+  if (hasReplacedCa(pending, cluster)) await renewAgentCertificates(context, signal);
   const { verified, unreachable } = await waitForServers(context, pending, signal);
 
   // The cluster has the data that the operator chose, even if the stack has recorded another ID.

@@ -1,6 +1,15 @@
 import { PendingRestore } from "../../../lib/restore/records";
 import { RestoreJob } from "./comparison";
 
+/** The root of the agents' certificates. Unknown if an unfinished restore has replaced the CA without telling them. */
+export function findAgentsRoot(unfinished: PendingRestore | undefined, live: { rootId: string }): string | undefined {
+  return unfinished !== undefined && hasReplacedCa(unfinished, live) ? undefined : live.rootId;
+}
+
+export function hasReplacedCa(restore: PendingRestore, { rootId }: { rootId: string }): boolean {
+  return rootId !== "" && rootId !== restore.rootId;
+}
+
 /** Returns the record of a restore as it is once everything has been written. */
 export function createPendingRestore(
   { comparison, args, interrupted, rootId }: RestoreJob,

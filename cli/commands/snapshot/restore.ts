@@ -21,6 +21,7 @@ import { compareWithCluster, Comparison, RestoreFlags } from "./comparison";
 import { findRemainingImports, formatDeadImports, removeDeadImports } from "./dead-imports";
 import { finishRestore } from "./finish-restore";
 import { createOperation, Proposal } from "./operation";
+import { findAgentsRoot } from "./pending";
 import { proposeDataRestore } from "./restore-data";
 import { proposeStateRestore } from "./restore-state";
 import { identifyHistory } from "./safety";
@@ -65,8 +66,7 @@ export async function restore(
     comparison ??= await compareWithCluster(context, snapshot, cluster, { ...options, hasSource });
 
     const args = [...describeTarget(target, snapshot, options), ...flags];
-    // An unfinished restore may have replaced the CA without telling the agents.
-    const rootId = pending === undefined || pending.rootId === cluster.rootId ? cluster.rootId : undefined;
+    const rootId = findAgentsRoot(pending, cluster);
     const job = { comparison, args, interrupted: isSameSnapshot ? pending : undefined, rootId };
     const proposal = comparison.isFullState
       ? proposeStateRestore(context, job, lock)
