@@ -45,7 +45,7 @@ describe("copies through Cloud Assistant", function () {
     fake.account = { ...createAccount(), maxDailyCommands };
 
     const settings = { ...createStackSettings(fake.account), backups: undefined };
-    const stack = { settings, cloud: fake.config, outputs: { managementToken } } as unknown as Stack;
+    const stack = { name: "prod", settings, cloud: fake.config, outputs: { managementToken } } as unknown as Stack;
     const context = createSnapshotContext(createDeployment(stack), workspace);
     return { ...context, servers: createServers(stack, { ...context.servers, run }) };
   }
