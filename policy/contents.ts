@@ -3,21 +3,22 @@ interface PreviewDigest {
   readonly diagnostics?: readonly { readonly message: string }[] | null;
 }
 
-const contentsMessage = /^\S*contents\S*: (\d+ (added|changed|removed)|no changes|check these files)/;
+const contentsMessage = /^\S*contents\S*: (\d+ (added|changed|removed)|no changes)/;
 
-/** Whether a message, without its severity, is a part of the diff. */
-export function isContentsMessage(message: string): boolean {
-  return contentsMessage.test(message);
+/** Splits a message with warnings about files, so that each can be compared with those of the last update. */
+export function splitFileWarnings(message: string): string[] {
+  return /^\S*contents\S*: check these files:\n/.test(message) ? message.split("\n  ").slice(1) : [message];
 }
 
-/** The masked diff and the warnings that a preview reports for the contents folders. Empty if there are none. */
+/** The names of the items that a preview would change, without their indented values. The forge shows the files. */
 export function extractContentsDiff(digest: unknown): string {
   const { diagnostics } = digest as PreviewDigest;
   const messages = (diagnostics ?? []).map(({ message }) => message.replace(/^(info|warning): /, "").trimEnd());
-  return messages.filter(isContentsMessage).join("\n");
+  const diffs = messages.filter((message) => contentsMessage.test(message));
+  return diffs.join("\n").replace(/\n {4}[^\n]*/g, "");
 }
 
-/** Counts deletions in the result of `extractContentsDiff`. Values are indented there, so none matches as a summary. */
+/** Counts deletions in the result of `extractContentsDiff`. */
 export function countDeletions(diff: string): number {
   const summaries = diff.matchAll(/^\S*contents\S*: (?:\d+ \w+, )*(\d+) removed$/gm);
   return [...summaries].reduce((sum, [, count]) => sum + Number(count), 0);

@@ -2,7 +2,7 @@
 
 import { redactLines } from "../lib/util/redact";
 import { parseUrn } from "../lib/util/urn";
-import { isContentsMessage } from "./contents";
+import { splitFileWarnings } from "./contents";
 
 interface PreviewDigest {
   readonly diagnostics?: readonly Diagnostic[] | null;
@@ -45,12 +45,12 @@ function isFromProvider({ urn = "" }: Diagnostic): boolean {
   return type !== "" && !/^(consul:|pulumi:pulumi:Stack$)/.test(type);
 }
 
-/** The program's warnings, except those that the contents diff has. */
+/** The program's warnings. */
 export function listWarnings(digest: unknown): string[] {
   const warnings = listMessages(digest, "warning")
     .filter((warning) => !isFromProvider(warning))
-    .map(({ message }) => message)
-    .filter((message) => !pluginWarning.test(message) && !isContentsMessage(message));
+    .flatMap(({ message }) => splitFileWarnings(message))
+    .filter((message) => !pluginWarning.test(message));
   return [...new Set(warnings)];
 }
 

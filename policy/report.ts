@@ -285,5 +285,5 @@ function formatDiff(diff: string): string[] {
   if (diff === "") return [];
 
   const excerpt = diff.length > maxDiffLength ? `${diff.slice(0, maxDiffLength)}\n... truncated` : diff;
-  return ["Changes to Consul contents:", formatCodeBlock("diff", excerpt.replace(/^ {4}/gm, ""))];
+  return ["Changes to Consul contents:", formatCodeBlock("diff", excerpt)];
 }

@@ -9,7 +9,7 @@ import { getRun } from "../components/pulumi/run";
 import { getStackReference } from "../components/pulumi/stack-reference";
 import type { Scope } from "../components/scope";
 import { configuredFolders, DesiredState, loadDesiredState } from "../lib/contents/desired";
-import { formatList } from "../lib/contents/format";
+import { formatFileWarnings, maxFileWarnings } from "../lib/contents/format";
 import { checkDefects } from "../lib/contents/guards";
 import { ownerOf } from "../lib/contents/ledger";
 import { listStored, readInput } from "../lib/state/cluster-state";
@@ -17,7 +17,11 @@ import { runStep } from "../lib/update/run";
 import { steps } from "../lib/update/steps";
 import { Settings } from "../settings";
 import { connectsThroughAgents } from "../settings/blocks/servers";
-import { findRelatedContentsFolders, findRelatedStacksWithEsc } from "../settings/loading/related-stacks";
+import {
+  findRelatedContentsFolders,
+  findRelatedStacksWithEsc,
+  listRelatedStacks,
+} from "../settings/loading/related-stacks";
 import type { Agents } from "./agents";
 import type { Servers } from "./server-types";
 import { StackContext } from "./context";
@@ -41,16 +45,20 @@ export function loadContents(settings: Settings, scope: Scope): DesiredState | u
       settings,
       sources,
       otherDirectories,
+      otherStacks: listRelatedStacks(projectDir, stack, settings),
       skipsGit: getRun().isUnitTest,
     });
     // For a local cluster, `npm start` reports defects and warnings.
     if (settings.servers?.platform === "local") return desired;
 
     // An offline preview calls no hook, and shows a first deployment.
-    if (getRun().isMocked && !getRun().isUnitTest) checkDefects(desired, desired.items);
-    if (desired.warnings.length > 0) {
-      void pulumi.log.warn(`${scope.name}-contents: check these files:\n${formatList(desired.warnings, 20)}`);
-    }
+    const run = getRun();
+    const isOffline = run.isMocked && !run.isUnitTest;
+    if (isOffline) checkDefects(desired, desired.items);
+
+    const warnings = [...desired.warnings, ...(isOffline ? desired.warningsIfNew.values() : [])];
+    for (const text of formatFileWarnings(warnings)) void pulumi.log.warn(`${scope.name}-contents: ${text}`);
+    run.fileWarnings.push(...desired.warnings.slice(0, maxFileWarnings));
     return desired;
   } catch (error) {
     throw createRunError((error as Error).message);

@@ -1,5 +1,6 @@
 import * as pulumi from "@pulumi/pulumi";
 import { unknownInPlan } from "../components/lifecycle";
+import { getRun } from "../components/pulumi/run";
 import type { Settings } from "../settings";
 import { isSecretSetting, listStackWarnings } from "../settings/loading/load";
 import { listExpiryWarnings } from "./expiry";
@@ -15,8 +16,10 @@ export function withWarnings<Outputs extends ConsulOutputs>(
   settings: Settings,
 ): Outputs & { warnings: pulumi.Output<string[]> } {
   const settingWarnings = new Set(listStackWarnings(settings).map(hideSecretValue));
+  const { fileWarnings } = getRun();
 
   const warnings = outputs.expiry.apply((expiry) => [
+    ...fileWarnings,
     ...settingWarnings,
     ...listStackSizeWarnings(),
     ...listExpiryWarnings(expiry, settings.certificates.warnDays),

@@ -6,7 +6,7 @@ import { configuredFolders, loadDesiredState, mainFolder, resolveSecrets } from 
 import { formatKept, formatList, formatResult } from "../../lib/contents/format";
 import { PlanRejectedError } from "../../lib/contents/guards";
 import { ownerOf } from "../../lib/contents/ledger";
-import { sync } from "../../lib/contents/sync";
+import { formatWarnings, sync } from "../../lib/contents/sync";
 import { ExchangeArgs, execLimits } from "../../lib/transport/encrypted-exchange";
 import { ClientArgs, createRemoteClient } from "../../lib/transport/consul-client";
 import { loadSettings } from "../../settings";
@@ -87,6 +87,7 @@ export function createContentsSteps(
 
     try {
       const { written, kept } = await sync(client, resolveSecrets(desired, settings), {
+        review: (steps) => formatWarnings(desired, steps).forEach((warning) => progress(`Warning: ${warning}`)),
         progress: (message) => progress(message, true),
       });
       return formatResult(written, kept);

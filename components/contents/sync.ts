@@ -1,8 +1,8 @@
 import * as pulumi from "@pulumi/pulumi";
 import type { ConsulClient } from "../../lib/consul/api/client";
 import { DesiredState, resolveSecrets, secretsOf, SecretValues } from "../../lib/contents/desired";
-import { formatChanges, formatCounts, formatKept } from "../../lib/contents/format";
-import { checkDefects, checkDeletions, checkKeyNames } from "../../lib/contents/guards";
+import { formatChanges, formatCounts, formatFileWarnings, formatKept } from "../../lib/contents/format";
+import { checkDefects, checkDeletions, checkKeyNames, listNewFileWarnings } from "../../lib/contents/guards";
 import { DeclaredItem, digestOf, idOf } from "../../lib/consul/kinds/model";
 import { previewChanges, Revision } from "../../lib/contents/preview";
 import type { UpdateLock } from "../../lib/update/lock";
@@ -36,8 +36,8 @@ export interface ContentsSyncArgs {
   readonly unreadStacks?: readonly string[];
   readonly lock?: UpdateLock | undefined;
   /**
-   * Resolves when the rest of the cluster is updated. The sync waits for it: it fails if someone has changed a managed
-   * key in Consul, and that failure must not interrupt a server rollout.
+   * Resolves when the rest of the cluster is updated. The sync waits for it: it fails if a key has changed both in its
+   * file and in Consul, and that failure must not interrupt a server rollout.
    */
   readonly clusterUpdated: pulumi.Output<unknown>;
 }
@@ -122,7 +122,11 @@ async function reportPreview(
   if (getRun().isMocked) void pulumi.log.info(report);
   else await logNow("INFO", report);
 
-  checkKeyNames(changes.filter(({ before }) => before === undefined));
+  const created = changes.filter(({ before }) => before === undefined);
+  for (const text of formatFileWarnings(listNewFileWarnings(desired, created)))
+    void pulumi.log.warn(`${name}: ${text}`);
+
+  checkKeyNames(created);
   checkDefects(resolveSecrets(desired, secrets), changes);
 
   const deletions = changes.filter(({ after }) => after === undefined);

@@ -27,6 +27,8 @@ export class Run {
   readonly cli: Cli = findCli(this.isMocked ? undefined : pulumi.getStack());
   /** Those of every cluster, as far as the program has constructed them. */
   readonly resources: DeclaredResource[] = [];
+  /** The warnings about the files of contents folders, for the `warnings` output. */
+  readonly fileWarnings: string[] = [];
   /** Aborts when the run ends. */
   readonly signal: AbortSignal = this.ending.signal;
   private readonly ended = once(this.signal, "abort");

@@ -8,7 +8,7 @@ import { fingerprint, isEquivalent } from "./compare";
 import type { DesiredState } from "./desired";
 import { Ledger, LedgerRecord, saveLedger } from "./ledger";
 import { idOf, indexById, Kind, LiveItem } from "../consul/kinds/model";
-import { confirmedRecord, pendingRecord } from "./records";
+import { confirmedRecord, listSecretFields, pendingRecord, pushedRecord } from "./records";
 import { nodeOf } from "../consul/kinds/registration";
 import { isWrite, Step } from "./step";
 import { readItems, stores } from "./stores";
@@ -19,6 +19,8 @@ import { parseResults, transactionsPerBatch } from "./transactions";
 export interface ApplyOptions {
   /** ACL tokens by folder ID. Other folders are written with the client's token. Secret. */
   readonly tokens?: Readonly<Record<string, string>>;
+  /** Set by `push`, whose files may not be committed. Updates treat what it writes as a hotfix. */
+  readonly force?: boolean;
   /** Called with the steps of each batch that succeeded. */
   readonly onWritten: (steps: readonly Step[]) => void;
 }
@@ -47,7 +49,7 @@ export async function applySteps(
   const neighbors = findNeighbors(steps);
 
   const intended = replaceRecords(ledger, owner, steps, (step) => {
-    const record = recordBeforeWrite(owner, step);
+    const record = (options.force ? recordBeforePush : recordBeforeWrite)(owner, step);
     return record && step.live && neighbors.has(step) ? { ...record, pending: fingerprint(step.live) } : record;
   });
   const ledgerBeforeWrites = await saveLedger(send, ledger, intended);
@@ -65,7 +67,8 @@ export async function applySteps(
   const settled = [...written, ...neighbors].filter((step) => !step.declared || live.has(idOf(step)));
   const confirmed = replaceRecords(ledgerBeforeWrites, owner, settled, (step) => {
     const stored = live.get(idOf(step));
-    return step.declared && stored && confirmedRecord(owner, step.declared, stored);
+    const record = step.declared && stored && confirmedRecord(owner, step.declared, stored, step.record);
+    return options.force ? pushedRecord(step.record, record) : record;
   });
   await saveLedger(send, ledgerBeforeWrites, confirmed);
 
@@ -80,11 +83,22 @@ function findNeighbors(steps: readonly Step[]): Set<Step> {
 }
 
 function recordBeforeWrite(owner: string, step: Step): LedgerRecord | undefined {
-  const { action, declared, record, live } = step;
+  const { action, declared, record, live, folder } = step;
   if (action === "release") return undefined;
   if (action === "transfer") return record && { ...record, moved: true };
   if (!declared) return record;
-  return action === "adopt" && live ? confirmedRecord(owner, declared, live) : pendingRecord(owner, declared, step);
+  if (action === "keep") return record && { ...record, folder, moved: undefined, secretFields: listSecretFields(step) };
+  if (action === "adopt" && live) return confirmedRecord(owner, declared, live, record);
+  return pendingRecord(owner, declared, step);
+}
+
+/** `push` records no intent. If it is killed, what it wrote is like any other change in Consul. */
+function recordBeforePush(owner: string, step: Step): LedgerRecord | undefined {
+  if (isWrite(step)) return step.record;
+
+  const record = recordBeforeWrite(owner, step);
+  const matchesFolder = step.action === "adopt" || step.reason === undefined;
+  return matchesFolder ? pushedRecord(step.record, record) : record;
 }
 
 function replaceRecords(

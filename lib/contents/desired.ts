@@ -7,6 +7,7 @@ import { listAppServices } from "../consul/acl/applications";
 import { getSpringPermissions } from "../consul/acl/presets";
 import { exportsEntryName, failoverQueryName, Peer } from "../peering/model";
 import { findDefects } from "./defects";
+import { createReaderCheck, ReaderSettings } from "./defects/readers";
 import { findAlteredSecret } from "./defects/references";
 import type { DefectContext } from "./defects/types";
 import { Checkout, gitIgnoredMessage, inspectCheckout } from "./folder/git";
@@ -14,7 +15,8 @@ import { isReserved } from "./folder/ignore";
 import { checkValueSize, lintItem } from "./folder/lint";
 import { Folder, FolderError, readFolder } from "./folder/read";
 import { DeclaredItem, FileItem, idOf, ItemRef, pathOf, Value } from "../consul/kinds/model";
-import { insertSecrets, referencedSecrets } from "./secrets";
+import { findSecretFields } from "./mask";
+import { insertSecrets, isSecretReference, referencedSecrets } from "./secrets";
 
 /** The settings that affect contents. */
 export interface ContentsSettings<Secret = unknown> {
@@ -25,6 +27,7 @@ export interface ContentsSettings<Secret = unknown> {
   readonly contentsSecrets?: Readonly<Record<string, Secret>> | undefined;
   readonly contentsAllowDeletions?: number | undefined;
   readonly peers?: readonly Peer[] | undefined;
+  readonly logins?: ReaderSettings["logins"];
   readonly apps?:
     | readonly {
         readonly name: string;
@@ -64,6 +67,8 @@ export interface DesiredState {
   /** The values of the stack's secrets, for masking. Empty before `resolveSecrets`. */
   readonly secrets: readonly string[];
   readonly warnings: readonly string[];
+  /** By ID, a warning that applies only when the item is created. An existing one may have readers with other tokens. */
+  readonly warningsIfNew: ReadonlyMap<string, string>;
   /** By ID, why an item would not work. It is not written, but may stay as it is. Complete after `resolveSecrets`. */
   readonly defects: ReadonlyMap<string, string>;
 }
@@ -86,6 +91,8 @@ export interface LoadArgs extends Pick<DesiredState, "stack" | "reference" | "ow
   readonly sources: readonly FolderSource[];
   /** The directories of the cluster's other folders. */
   readonly otherDirectories: readonly string[];
+  /** The cluster's other stacks, whose applications may read this stack's keys. */
+  readonly otherStacks?: readonly ReaderSettings[];
   /** For `pull`, which creates folders and reports ignored files itself. */
   readonly isPull?: boolean;
   /** For a unit test, which syncs nothing and must start no process. */
@@ -100,13 +107,16 @@ export function loadDesiredState({
   settings,
   sources,
   otherDirectories,
+  otherStacks = [],
   isPull,
   skipsGit,
 }: LoadArgs): DesiredState {
   const items = new Map<string, DeclaredItem>();
   const warnings: string[] = [];
   const defects = new Map<string, string>();
+  const warningsIfNew = new Map<string, string>();
   const context = buildDefectContext(settings);
+  const checkReaders = createReaderCheck([settings, ...otherStacks]);
   const inspect = skipsGit ? (): Checkout => ({ ignored: [], missing: [] }) : inspectCheckout;
 
   const folders = sources.map((source) => {
@@ -124,14 +134,19 @@ export function loadDesiredState({
     if (errors.length > 0) throw new FolderError(`${source.id} (${source.directory})`, errors);
 
     if (checkout?.problem !== undefined) warnings.push(`${relative(".", source.directory)}: ${checkout.problem}`);
-    const found = listCheckedItems(folder).flatMap((item) =>
+    const checked = listCheckedItems(folder);
+    const found = checked.flatMap((item) =>
       findDefects(item, context).map(({ message, isUncertain }) => {
         if (!isUncertain) defects.set(idOf(item), `${item.file}: ${message}`);
         return `${item.file}: ${message}`;
       }),
     );
-    for (const warning of [...folder.warnings, ...found, ...folder.items.flatMap(lintItem)]) {
+    for (const warning of [...folder.warnings, ...found, ...checked.flatMap(lintItem)]) {
       warnings.push(`${relative(".", source.directory)}/${warning}`);
+    }
+    for (const item of checked.filter(({ kind }) => kind === "keys")) {
+      const warning = checkReaders(item.name);
+      if (warning !== undefined) warningsIfNew.set(idOf(item), `${item.file}: ${warning}`);
     }
     return folder;
   });
@@ -153,6 +168,7 @@ export function loadDesiredState({
     allowedDeletions,
     secrets: [],
     warnings,
+    warningsIfNew,
     defects,
   };
 }
@@ -255,7 +271,11 @@ export function resolveItem(item: DeclaredItem, { secretKeys = {}, contentsSecre
     ? (secretKeys[item.name] ?? item.value)
     : (insertSecrets(item.value, contentsSecrets) as Value);
   if (typeof value === "string") checkValueSize(Buffer.byteLength(value), pathOf(item));
-  return { ...item, value };
+
+  // A value that is nothing but a secret has no part to show.
+  const { value: template } = item;
+  const isDocument = !isFromSecretKeys && typeof template === "string" && !isSecretReference(template.trim());
+  return { ...item, value, secretFields: isDocument ? findSecretFields(template, contentsSecrets) : undefined };
 }
 
 export function secretsOf({ secretKeys = {}, contentsSecrets = {} }: SecretValues): string[] {

@@ -16,6 +16,7 @@ export function checkDeletions(
   desired: DesiredState,
   managed: readonly FolderItem[],
   deleted: readonly FolderItem[],
+  optIn = `set consul:contentsAllowDeletions to ${deleted.length} for this update`,
 ): void {
   checkCheckouts(desired, deleted);
   if (deleted.length <= desired.allowedDeletions) return;
@@ -39,7 +40,7 @@ export function checkDeletions(
       [
         `refusing to delete ${items.length} of the ${total} managed ${group}:`,
         formatList(items.map(pathOf), 10),
-        `If this is intended, set consul:contentsAllowDeletions to ${deleted.length} for this update.`,
+        `If this is intended, ${optIn}.`,
         "To leave them in Consul unmanaged, list them in the folder's .consulignore.",
       ].join("\n"),
     );
@@ -65,6 +66,10 @@ export function checkKeyNames(created: readonly ItemRef[]): void {
     return reason === undefined ? [] : [`"${pathOf(item)}": ${reason}`];
   });
   if (invalid.length > 0) throw new PlanRejectedError(`rename these keys:\n${formatList(invalid)}`);
+}
+
+export function listNewFileWarnings({ warningsIfNew }: DesiredState, created: readonly ItemRef[]): string[] {
+  return created.flatMap((item) => warningsIfNew.get(idOf(item)) ?? []);
 }
 
 /** Rejects only what would be written, so that a defect that Consul has already blocks no update. */

@@ -46,6 +46,10 @@ export interface LedgerRecord extends ItemRef {
   readonly pending?: string | undefined;
   /** The value contains a Pulumi secret, and stays masked after it leaves the configuration. */
   readonly secret?: true | undefined;
+  /** The fields into which a secret was ever inserted. Only those stay masked. Without it, the whole value does. */
+  readonly secretFields?: readonly string[] | undefined;
+  /** Set by `push` until an update has the same file: `declared` as of the last update, or empty if it had no file. */
+  readonly beforePush?: string | undefined;
   /** The item has moved to a stack that has not been deployed since. That stack may overwrite it. */
   readonly moved?: true | undefined;
   readonly nodeChecks?: readonly string[] | undefined;
@@ -70,6 +74,11 @@ export function shardOf(item: ItemRef): number {
   return item.kind === "keys" ? number % keyShards : keyShards + (number % objectShards);
 }
 
+/** The key that holds an item's records. */
+export function shardKeyOf(item: ItemRef): string {
+  return `${shardPrefix}${shardOf(item)}`;
+}
+
 export function isKeyShard(shard: number): boolean {
   return shard < keyShards;
 }
@@ -78,13 +87,14 @@ export function isKeyShard(shard: number): boolean {
 export function summarize(records: readonly LedgerRecord[]): string {
   const sorted = records.toSorted(compareItems);
   return digestOf(
-    sorted.map(({ name, folder, declared, pending, secret, moved }) => [
+    sorted.map(({ name, folder, declared, pending, secret, moved, secretFields }) => [
       name,
       folder,
       declared,
       pending,
       secret,
       moved,
+      ...(secret && secretFields ? [true] : []),
     ]),
   );
 }
@@ -159,6 +169,8 @@ export interface Scan {
   readonly summaries: Map<number, string>;
   /** Shards in which a recorded key was modified or deleted. */
   readonly modified: Set<number>;
+  /** Shards in which a record has `beforePush`. */
+  readonly pushed: Set<number>;
 }
 
 /** Checks all of an owner's keys in one remote command. */
@@ -166,12 +178,13 @@ export async function scanLedger(client: ConsulClient, owner: string): Promise<S
   const args = [shardPrefix, owner, transactionLimits.operations];
   const output = await client.runScript("contents/scan.sh", args.map(String));
 
-  const scan: Scan = { summaries: new Map(), modified: new Set() };
+  const scan: Scan = { summaries: new Map(), modified: new Set(), pushed: new Set() };
   for (const line of output.split("\n")) {
     const [type, number, ...words] = line.split(" ");
     const text = words.join(" ");
     if (type === "summary") scan.summaries.set(Number(number), text);
     if (type === "check" && text !== "200") scan.modified.add(Number(number));
+    if (type === "pushed") scan.pushed.add(Number(number));
     if (type === "error") {
       throw new ConsulError({ request: { method: "GET", path: `kv/${shardPrefix}` }, status: Number(number), text });
     }

@@ -1,7 +1,7 @@
-// Heuristics that keep credentials in the values of items out of logs and pull request comments. They prefer hiding too
-// much.
+// Heuristics that keep credentials in the values of items out of logs. They prefer hiding too much.
 
-import { canonicalJson, Item } from "../consul/kinds/model";
+import { canonicalJson, Item, ItemRef } from "../consul/kinds/model";
+import { insertSecrets, referencedSecrets } from "./secrets";
 
 export const masked = "[secret]";
 
@@ -39,6 +39,10 @@ function hasSecretWord(text: string): boolean {
   return spellings.some((spelling) => secretWords.some((pattern) => pattern.test(spelling.toLowerCase())));
 }
 
+export function hasSecretName({ kind, name }: ItemRef): boolean {
+  return kind === "keys" && hasSecretWord(name);
+}
+
 /** The forms in which known secrets can appear in a text, longest first. */
 function secretSpellings(secrets: readonly string[]): string[] {
   const spellings = secrets.flatMap((secret) => [secret, JSON.stringify(secret).slice(1, -1)]);
@@ -48,12 +52,14 @@ function secretSpellings(secrets: readonly string[]): string[] {
 export function maskKnownSecrets(text: string, secrets: readonly string[]): string {
   // Consul converts some fields to lower case before it quotes them.
   const spellings = secretSpellings([...secrets, ...secrets.map((secret) => secret.toLowerCase())]);
-  return spellings.reduce((rest, secret) => rest.replaceAll(secret, masked), text);
+  return spellings.reduce((rest, secret) => rest.replaceAll(secret, secret.replace(/.+/g, masked)), text);
 }
 
-/** Whether a text contains a known secret. Short ones are not searched for, because they occur by chance. */
+/** Shorter secrets occur in a text by chance. */
+const minSecretLength = 8;
+
 export function containsKnownSecret(text: string, secrets: readonly string[]): boolean {
-  return secretSpellings(secrets).some((secret) => secret.length >= 8 && text.includes(secret));
+  return secretSpellings(secrets).some((secret) => secret.length >= minSecretLength && text.includes(secret));
 }
 
 /** An item's value as text. Binary values are decoded lossily, which is enough to search them. */
@@ -67,7 +73,7 @@ export function textOfItem({ kind, value }: Item): string {
  * @returns undefined if all of it must be hidden, because it is unclear where a secret ends
  */
 export function maskLines(item: Item): string[] | undefined {
-  if (item.kind === "keys" && hasSecretWord(item.name)) return undefined;
+  if (hasSecretName(item)) return undefined;
 
   const lines = textOfItem(item).split("\n");
   const result: string[] = [];
@@ -84,6 +90,72 @@ export function maskLines(item: Item): string[] | undefined {
     result.push(placeholder.test(value) ? line : `${name}${masked}`);
   }
   return result;
+}
+
+/** The field of a line in a list, and of one that cannot be found again once its secret has changed. */
+const [listItem, anyField] = ["-", "*"];
+
+/** The names by which a line is recognized, whatever its value and indentation. */
+function fieldsOf(line: string): string[] {
+  const name = assignment.exec(line.trimEnd())?.[1]?.replace(/^[\s#-]+|[\s"':=]/g, "");
+  return [...(name === undefined ? [] : [name]), ...(/^[\s#]*- /.test(line) ? [listItem] : [])];
+}
+
+/** The fields of a file that refer to secrets. */
+export function findSecretFields(template: string, secrets: Readonly<Record<string, string>>): string[] {
+  const lines = template.split("\n").filter((line) => referencedSecrets(line).length > 0);
+  const spansLines = (line: string): boolean => (insertSecrets(line, secrets) as string).includes("\n");
+  return lines.map((line) => (spansLines(line) ? anyField : (fieldsOf(line)[0] ?? anyField)));
+}
+
+/** What is known about the stack's secrets in one version of a value. */
+export interface SecretUse {
+  readonly secret?: boolean | undefined;
+  readonly secretFields?: readonly string[] | undefined;
+}
+
+/** Undefined if no version has a secret field, or if one has secrets in unknown places. */
+export function mergeSecretFields(versions: readonly (SecretUse | undefined)[]): string[] | undefined {
+  const fields = new Set(versions.flatMap((version) => version?.secretFields ?? []));
+  const isUnknown = versions.some((version) => version?.secret && !version.secretFields);
+  return isUnknown || fields.size === 0 ? undefined : [...fields].sort();
+}
+
+/** A line without its value. Only the names of YAML, JSON and Spring's properties stay, which base64 never resembles. */
+function maskValue(line: string): string {
+  const [, name = "", value = line] = /^([\s-]*"?[\w.-]+"?:(?:\s|$)|[a-z-]+\.[\w.-]+ ?= ?)(.*)/.exec(line) ?? [];
+  return value.trim() === "" ? line : `${name}${masked}`;
+}
+
+/**
+ * The lines of each version of a value, without the stack's secrets and without what looks secret. An old secret is
+ * no longer known, so its field gives it away. If it is unclear where a secret ends, every line loses its value.
+ */
+export function maskVersions(
+  items: readonly Item[],
+  secrets: readonly string[],
+  fields: readonly string[],
+): string[][] {
+  const hasSecretField = (line: string): boolean => fieldsOf(line).some((field) => fields.includes(field));
+  const searched = secrets.filter((secret) => fields.length > 0 || secret.length >= minSecretLength);
+
+  const versions = items.map((item) => {
+    const text = textOfItem(item);
+    const lines = text.split("\n");
+    const value = lines.map((line) => (hasSecretField(line) ? line.replace(assignment, "$1x") : line)).join("\n");
+    const isWrapped = lines.some((line, i) => hasSecretField(line) && isContinued(lines, i));
+    const guessed = isWrapped || fields.includes(anyField) ? undefined : maskLines({ ...item, value });
+    return { lines, guessed, known: maskKnownSecrets(text, searched).split("\n") };
+  });
+
+  const isUnclear = versions.some(({ guessed }) => !guessed);
+  return versions.map(({ lines, guessed = [], known }) =>
+    known.map((line, i) => {
+      const hidesValue = isUnclear || hasSecretField(line) || (line !== lines[i] && guessed[i] !== lines[i]);
+      if (hidesValue) return maskValue(line);
+      return line === lines[i] ? (guessed[i] ?? masked) : line;
+    }),
+  );
 }
 
 /** In YAML, a value continues on lines that are indented further. */

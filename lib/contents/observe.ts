@@ -24,6 +24,8 @@ export interface ObserveOptions {
   readonly isSelected?: (item: ItemRef & { readonly folder: string }) => boolean;
   /** Items to read even if they are neither declared nor managed. */
   readonly named?: readonly ItemRef[];
+  /** Includes the keys that `push` wrote and that match their files, so that an update can adopt them. */
+  readonly includesPushed?: boolean;
 }
 
 /**
@@ -35,13 +37,13 @@ export async function observe(
   options: ObserveOptions,
 ): Promise<Observation> {
   const { owner } = desired;
-  const { isSelected = () => true, named = [] } = options;
+  const { isSelected = () => true, named = [], includesPushed = false } = options;
   const scan = await scanLedger(client, owner);
 
   const declaredByShard = Map.groupBy(desired.items, shardOf);
   const namedShards = new Set(named.map(shardOf));
   const needsLoading = (shard: number): boolean => {
-    if (namedShards.has(shard) || scan.modified.has(shard)) return true;
+    if (namedShards.has(shard) || scan.modified.has(shard) || (includesPushed && scan.pushed.has(shard))) return true;
 
     const isUnused = !declaredByShard.has(shard) && !scan.summaries.has(shard);
     if (isUnused) return false;
@@ -70,6 +72,7 @@ export async function observe(
     return summarize([record]) === summarize([expectedRecord(owner, declared)]);
   };
   const items = selected.filter((item) => !isUpToDate(item));
+  const pushed = selected.filter((item) => includesPushed && item.record?.beforePush !== undefined && isUpToDate(item));
   // An ignored key is never read: it may be another program's secret, or have a name that Consul now rejects.
   const lookups = items
     .filter((item) => item.declared ?? !reasonToRelease(desired, item))
@@ -79,11 +82,10 @@ export async function observe(
 
   return {
     ledger,
-    items: items.map((item) => ({
-      ...item,
-      live: live.get(idOf(item)),
-      collision: collisions.get(idOf(item)),
-    })),
+    items: [
+      ...items.map((item) => ({ ...item, live: live.get(idOf(item)), collision: collisions.get(idOf(item)) })),
+      ...pushed.map((item) => ({ ...item, live: item.declared && { ...item.declared, index: item.record?.index } })),
+    ],
     managed: [...records, ...[...declaredByShard].flatMap(([shard, verified]) => (shards.has(shard) ? [] : verified))],
   };
 }

@@ -6,10 +6,11 @@ import { fingerprint, isEquivalent, liveDigest, valueDigest } from "./compare";
 import { DesiredState, reasonToRelease } from "./desired";
 import type { LedgerRecord } from "./ledger";
 import { DeclaredItem, idOf, ItemRef, Json, LiveItem } from "../consul/kinds/model";
-import type { Decision, ItemState, Step } from "./step";
+import { nodeOf } from "../consul/kinds/registration";
+import { Decision, isWrite, ItemState, Step } from "./step";
 
 export interface PlanOptions {
-  /** Overwrite or delete values that were changed in Consul. */
+  /** For `push`: overwrite or delete values that were changed in Consul. */
   readonly force?: boolean;
   /** Delete managed items that are no longer declared. Defaults to true. */
   readonly prune?: boolean;
@@ -21,6 +22,16 @@ export interface PlanOptions {
 export function matchesRecord(live: LiveItem, record: LedgerRecord | undefined): boolean {
   if (!record) return false;
   return record.stored === liveDigest(live, record.nodeChecks) || record.pending === fingerprint(live);
+}
+
+/** Whether Consul has what an update wrote, as opposed to `push` or someone else. */
+function matchesUpdate(live: LiveItem, record: LedgerRecord | undefined): boolean {
+  return matchesRecord(live, record) && record?.beforePush === undefined;
+}
+
+/** The `valueDigest` of what the last update declared. Empty if it did not declare the item. */
+export function lastDeclared(record: LedgerRecord | undefined): string {
+  return record?.beforePush ?? record?.declared ?? "";
 }
 
 /** Whether Consul has the declared value. What Consul returned after the last write decides, if it is still there. */
@@ -43,13 +54,21 @@ export function planSteps(
     idOf,
   );
 
-  return items.map((item) => {
+  const steps = items.map((item): Step => {
     const otherStackRecords = otherStackRecordsById.get(idOf(item)) ?? [];
     const decision = item.declared
       ? planDeclared(item.declared, item, otherStackRecords, options)
       : planUndeclared(desired, item, otherStackRecords, options);
     return { ...item, ...decision };
   });
+
+  // Writing a service also writes its node, which may be where the hotfix of another service is.
+  const writtenNodes = new Set(steps.filter((step) => step.kind === "services" && isWrite(step)).map(nodeOf));
+  return steps.map((step) =>
+    step.action === "keep" && step.kind === "services" && writtenNodes.has(nodeOf(step))
+      ? { ...step, action: "conflict", reason: `${step.reason}, and another service of its node is to be written` }
+      : step,
+  );
 }
 
 function conflictUnlessForced({ force }: PlanOptions, action: Decision["action"], reason: string): Decision {
@@ -65,16 +84,29 @@ function planDeclared(
   if (live && isInSync(declared, live, record)) return { action: "adopt" };
 
   const action = live ? "update" : "create";
-  if (collision?.canForce) return conflictUnlessForced(options, action, collision.reason);
-  if (collision) return { action: "conflict", reason: collision.reason };
-  if (!live) return { action };
+  const writer = live && otherStackRecords.find((other) => matchesRecord(live, other));
+  const reason = describeChange(live, record, writer);
 
   // Overwriting is safe if this stack wrote the live value, or the stack that wrote it has given the item up (`moved`).
-  const writer = otherStackRecords.find((other) => matchesRecord(live, other));
-  if (writer?.moved || matchesRecord(live, record)) return { action };
+  const matches = options.force ? matchesRecord : matchesUpdate;
+  const isOwnValue = live && [record, writer?.moved && writer].some((candidate) => matches(live, candidate));
 
-  if (writer) return conflictUnlessForced(options, action, `stack ${writer.owner} manages it with a different value`);
-  return conflictUnlessForced(options, action, record ? "changed in Consul" : "already exists with a different value");
+  // A file that has moved here is compared with the record of its old stack.
+  const isFileUnchanged = (record ? [record] : otherStackRecords).map(lastDeclared).includes(valueDigest(declared));
+  const wasDeletedByPush = record?.beforePush !== undefined && record.stored === undefined;
+  const isHotfix = isFileUnchanged && (live ? !isOwnValue : wasDeletedByPush);
+  if (isHotfix && !options.force) return { action: "keep", reason };
+
+  if (collision?.canForce) return conflictUnlessForced(options, action, collision.reason);
+  if (collision) return { action: "conflict", reason: collision.reason };
+  return !live || isOwnValue ? { action } : conflictUnlessForced(options, action, reason);
+}
+
+/** @param writer the record of another stack that has written the live value */
+function describeChange(live?: LiveItem, record?: LedgerRecord, writer?: LedgerRecord): string {
+  if (!live || matchesRecord(live, record) || writer?.beforePush !== undefined) return "changed by `contents push`";
+  if (writer) return `stack ${writer.owner} manages it with a different value`;
+  return record ? "changed in Consul" : "already exists with a different value";
 }
 
 function planUndeclared(
@@ -105,7 +137,9 @@ function planUndeclared(
   const isNamedByUser = named.some((namedItem) => idOf(namedItem) === idOf(item));
   if (force && isNamedByUser) return { action: "delete" };
 
-  const isUnchanged = matchesRecord(live, record);
+  if (record?.beforePush === "" && !force) return { action: "keep", reason: "added by `contents push`" };
+
+  const isUnchanged = (force ? matchesRecord : matchesUpdate)(live, record);
   const hasConfirmedWrite = record?.stored !== undefined;
   if (!isUnchanged && !hasConfirmedWrite) return { action: "release", reason: "not written by this stack" };
   if (!prune) return { action: "skip", reason: "no longer in the folder; --prune deletes it" };

@@ -3,6 +3,7 @@
 # value. lib/contents/ledger.ts defines the format. Prints:
 #   summary SHARD DIGEST   the digest of the owner's records in a shard
 #   check SHARD STATUS     200 if a batch of the shard's keys is unmodified since it was recorded
+#   pushed SHARD           a record of the shard has the field beforePush
 #   error STATUS MESSAGE   the ledger could not be read
 # @include host/shared/json.sh
 get() { printf 'url = "/v1/kv/%s&consistent"\nclient-token\nwrite-out = "\\n%%{http_code}\\n"\n' "$1"; }
@@ -38,6 +39,7 @@ awk -F '\t' -v list="$shards" -v owner="$2" -v size="$3" '
   NF == 1 { message = $0 }
   $1 != owner { next }
   $2 == "summary" { print "summary", shard, $3; next }
+  $4 ~ /"beforePush":/ && !pushed[shard]++ { print "pushed", shard }
   $2 > 0 {
     operations = operations ",{\"KV\":{\"Verb\":\"check-index\",\"Index\":" $2 ",\"Key\":" $3 "}}"
     if (++count == size) flush()

@@ -16,6 +16,8 @@ type Action =
   | "transfer"
   /** The item is no longer declared, but this run does not prune. */
   | "skip"
+  /** A hotfix: the item was changed in Consul or by `push`, and its file has not changed since the last update. */
+  | "keep"
   /** Writing would destroy a value that this stack did not write. */
   | "conflict";
 
@@ -33,7 +35,7 @@ export interface ItemState extends ItemRef {
 
 export interface Decision {
   readonly action: Action;
-  /** Why the item is in conflict, or is not deleted. */
+  /** Why the item is in conflict, is kept, or is not deleted. */
   readonly reason?: string;
   /** The conflict that a forced write overrides. */
   readonly overridden?: string;

@@ -6,10 +6,10 @@ import { escapeControlCharacters, shellQuote } from "../util/escape";
 import { formatCommand } from "../util/hints";
 import { ApplyOptions, applySteps, dependsOnOtherEntry, WriteResult } from "./apply";
 import type { DesiredState } from "./desired";
-import { formatChanges, formatList, formatResult, toChange } from "./format";
-import { checkDefects, checkDeletions, checkKeyNames, PlanRejectedError } from "./guards";
+import { formatChanges, formatFileWarnings, formatList, formatResult, toChange } from "./format";
+import { checkDefects, checkDeletions, checkKeyNames, listNewFileWarnings, PlanRejectedError } from "./guards";
 import { maskKnownSecrets } from "./mask";
-import { compareItems, idOf, pathOf } from "../consul/kinds/model";
+import { compareItems, idOf, ItemRef, pathOf } from "../consul/kinds/model";
 import { Observation, observe, ObserveOptions } from "./observe";
 import { PlanOptions, planSteps } from "./plan";
 import { retryTransient } from "../consul/api/retry";
@@ -54,12 +54,12 @@ export async function sync(
   let attempts = 0;
 
   async function attempt(): Promise<void> {
-    const plan = await planSync(client, desired, options);
+    const plan = await planSync(client, desired, { ...options, includesPushed: !options.force });
     if (attempts++ === 0) options.review?.(plan.steps);
     checkPlan(desired, plan, options);
 
-    // Conflicts were rejected above, so a remaining reason says why an item is not deleted.
-    for (const step of plan.steps) if (step.reason !== undefined) kept.set(idOf(step), step);
+    // Conflicts were rejected above, so any other reason says why an item is not deleted.
+    for (const step of plan.steps) if (step.reason !== undefined && step.action !== "keep") kept.set(idOf(step), step);
 
     if (plan.steps.some(isWrite)) await options.beforeWrite?.();
 
@@ -98,19 +98,51 @@ export function checkPlan(desired: DesiredState, { steps, managed }: Plan, { nam
   const [first] = conflicts;
   if (!first) return;
 
-  const target = `${desired.reference ?? desired.stack} ${escapeControlCharacters(shellQuote(pathOf(first)), "")}`;
   throw new PlanRejectedError(
     [
       "the sync stopped because it would overwrite values that it did not write (- in Consul, + in the folder):",
       formatChanges(conflicts.map(toChange), desired.secrets),
       "Resolve each conflict, then run the sync again:",
-      `  keep Consul's value:     ${formatCommand("contents", `pull ${target} --overwrite`)}`,
-      ...(first.collision?.canForce === false
-        ? []
-        : [`  use the folder's value:  ${formatCommand("contents", `push ${target}`)}`]),
-      "  stop managing it:        add its path to the folder's .consulignore",
+      ...formatChoices(desired, first),
     ].join("\n"),
   );
+}
+
+/** The warnings about a plan, none of which stops it. They have no values. */
+export function formatWarnings(desired: DesiredState, steps: readonly Step[]): string[] {
+  const created = steps.filter(({ action }) => action === "create");
+  const warnings = formatFileWarnings(listNewFileWarnings(desired, created));
+
+  const hotfixes = steps.filter(({ action }) => action === "keep");
+  const [first] = hotfixes;
+  if (!first) return warnings;
+
+  const lines = [
+    "these items stay as they are in Consul, because their files have not changed:",
+    formatList(hotfixes.map((step) => `${pathOf(step)}: ${step.reason}`)),
+    "A change to one of those files would stop the sync. Commit what was pushed, and resolve the others:",
+    `  show the difference:     ${formatAction(desired, "diff", first)}`,
+    ...formatChoices(desired, first),
+  ];
+  return [...warnings, lines.join("\n")];
+}
+
+function formatAction({ stack, reference = stack }: DesiredState, action: string, item: ItemRef): string {
+  return formatCommand("contents", `${action} ${reference} ${escapeControlCharacters(shellQuote(pathOf(item)), "")}`);
+}
+
+function formatChoices(desired: DesiredState, step: Step): string[] {
+  const push = formatAction(desired, "push", step);
+  let keep = `${formatAction(desired, "pull", step)} --overwrite`;
+  if (!step.live) keep = "remove its file";
+  // `pull` never writes a secret to a file.
+  else if (toChange(step).secret) keep = `copy the change into its file or secret, then run ${push}`;
+
+  return [
+    `  keep Consul's value:     ${keep}`,
+    ...(step.collision?.canForce === false ? [] : [`  use the folder's value:  ${push}`]),
+    "  stop managing it:        add its path to the folder's .consulignore",
+  ];
 }
 
 function describeFailures(

@@ -15,23 +15,39 @@ const optional = <T extends z.ZodType>(schema: T) => schema.optional().catch(und
 const structured = <T extends z.ZodType>(schema: T) =>
   optional(z.preprocess((value): unknown => (typeof value === "string" ? parseDocument(value).toJS() : value), schema));
 
+const names = optional(z.array(z.string()));
+/** What decides which keys an application or a login can read. */
+const reader = z.object({
+  name: optional(z.string()),
+  serviceAccounts: names,
+  services: names,
+  preset: optional(z.string()),
+  policy: optional(z.string()),
+  kv: optional(z.object({ read: names, write: names })),
+});
+
 /** Lenient: another stack's invalid or encrypted settings must not fail this stack. */
 const otherSettings = z.object({
   serversStack: optional(z.string()),
   servers: structured(z.object({ addresses: optional(z.array(z.string())) })),
   contents: optional(z.string()),
-  apps: structured(z.array(z.object({ contents: optional(z.string()) }))),
+  apps: structured(z.array(reader.extend({ contents: optional(z.string()) }))),
+  logins: structured(z.object({ namespaces: z.array(reader) })),
 });
 
 type OtherStack = z.output<typeof otherSettings> & { readonly name: string; readonly usesEsc: boolean };
+
+/** The project's other stacks that use the same Consul servers. */
+export function listRelatedStacks(projectDir: string, stack: string, settings: ClusterSettings): OtherStack[] {
+  return listOtherStacks(projectDir, stack).filter((other) => sharesServers(other, stack, settings));
+}
 
 /**
  * The contents folders that the project's other stack files declare for the same Consul servers. A key that moves to
  * one of them must survive, whichever stack is deployed first.
  */
 export function findRelatedContentsFolders(projectDir: string, stack: string, settings: ClusterSettings): string[] {
-  return listOtherStacks(projectDir, stack)
-    .filter((other) => sharesServers(other, stack, settings))
+  return listRelatedStacks(projectDir, stack, settings)
     .flatMap((other) => [other, ...(other.apps ?? [])])
     .flatMap(({ contents }) => (contents === undefined ? [] : resolve(projectDir, contents)));
 }

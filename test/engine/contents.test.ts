@@ -6,6 +6,7 @@ import { parseState } from "../../components/pulumi/decrypted-state";
 import { programDir } from "../../cli/project/paths";
 import { formatTokenUuid } from "../../lib/consul/config/secrets";
 import { extractContentsDiff } from "../../policy/contents";
+import { listWarnings } from "../../policy/diagnostics";
 import { formatReport } from "../../policy/report";
 import { testedVersion } from "../support/runner/consul-binary";
 import { useContentsCluster } from "../support/local/contents-cluster";
@@ -13,6 +14,7 @@ import { checkOutOrSkip, Project, requirePulumi } from "../support/engine/projec
 import { formatStackInit } from "../support/engine/vault";
 import { useAgentPod } from "../support/fakes/agent-pod";
 import { fakeAgentKubectl } from "../support/fakes/kubectl";
+import { formatOrders } from "../support/fixtures/orders-document";
 import { Files, writeFiles } from "../support/project/files";
 
 describe("contents with the real engine", function () {
@@ -64,7 +66,16 @@ describe("contents with the real engine", function () {
     async function previewComment(): Promise<string> {
       await project.run("pulumi preview -s one --json --non-interactive >preview.json");
       const json = readFileSync(join(project.workDir, "preview.json"), "utf8");
-      return formatReport({ stack: "one", changes: [], contentsDiff: extractContentsDiff(JSON.parse(json)) });
+      const digest: unknown = JSON.parse(json);
+      const { status, text } = await project.run("pulumi stack output warnings --json -s one");
+
+      return formatReport({
+        stack: "one",
+        changes: [],
+        contentsDiff: extractContentsDiff(digest),
+        warnings: listWarnings(digest),
+        deployedWarnings: status === 0 ? (JSON.parse(text) as string[]) : [],
+      });
     }
 
     beforeEach(async () => {
@@ -132,7 +143,9 @@ describe("contents with the real engine", function () {
       await project.expectSuccess("pulumi preview -s one --expect-no-changes");
 
       await test.consul.putKeys({ "config/limit": "6" });
-      match(await project.expectFailure(project.up), /kv\/config\/limit \(changed in Consul\)\s+-6\s+\+5/);
+      match(await up(), /warning: consul-contents: .* have not changed:\s+kv\/config\/limit: changed in Consul/);
+      edit({ "main/kv/config/limit": "7" });
+      match(await project.expectFailure(project.up), /kv\/config\/limit \(changed in Consul\)\s+-6\s+\+7/);
       await project.expectSuccess(`${project.destroy} --ignore-protect`);
       await assertKeys({ "config/limit": "6" });
     });
@@ -146,12 +159,17 @@ describe("contents with the real engine", function () {
       edit({ "main/kv/a.yml": "client-secret: hunter2\nlimit: 7\n", "main/kv/dbPassword": "hunter3" });
       configure({ "consul:secretKeys": { pin: "hunter3" } });
       const comment = await previewComment();
-      doesNotMatch(
-        comment + (await project.expectSuccess("pulumi preview -s one --diff && pulumi stack export -s one")),
-        /hunter/,
-      );
-      match(comment, /3 changed.*-limit: 5\n\+limit: 7/s);
-      match(comment, /dbPassword: may contain a plaintext secret/);
+      const output = await project.expectSuccess("pulumi preview -s one --diff && pulumi stack export -s one");
+      doesNotMatch(comment + output, /hunter/);
+      match(output, /3 changed.*-limit: 5\s+\+limit: 7/s);
+      match(comment, /3 changed\n~ kv\/a\.yml\n~ kv\/dbPassword\n~ kv\/pin\n```/);
+      match(comment, /<summary>Warnings that the deployed[^]*dbPassword: may contain a plaintext secret/);
+
+      configure({ "consul:apps": [{ name: "orders", namespace: "shop", preset: "spring" }] });
+      edit({ "main/kv/config/ordrs/data": formatOrders({ password: "" }) });
+      const [visible = ""] = (await previewComment()).split("<details>");
+      match(visible, /ordrs\/data: may contain a plaintext secret[^]*can read config\/ordrs\//);
+      doesNotMatch(visible, /dbPassword: may/);
 
       edit({ "main/kv/config/orders/data": "a:\n\tb: 1\n" });
       match(await project.expectFailure("pulumi preview -s one"), /data: line 2: YAML needs spaces[^]*\.consulignore/);

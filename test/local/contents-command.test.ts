@@ -326,15 +326,16 @@ describe("contents, through npm start and npm run contents", () => {
       equal(await test.consul.get("config/service-defaults/web"), null);
     });
 
-    it("is not overwritten after a manual change, until pull or push resolves it", async () => {
+    it("is not overwritten after a change on both sides, until pull or push resolves it", async () => {
       await start({ "kv/a": "1", "kv/b": "1", "kv/c": "1" });
       await test.consul.putKeys({ a: "manual", b: "manual" });
-      await rejects(start({ "kv/c": "2" }), /kv\/a \(changed in Consul\)\n +-manual\n +\+1/);
+      match(await start(), /Warning: .* have not changed:\n {2}kv\/a: changed in Consul/);
+      await rejects(start({ "kv/a": "2", "kv/c": "2" }), /kv\/a \(changed in Consul\)\n +-manual\n +\+2/);
       match(await start({}, false), /NOT SYNCED/);
       await hasKeys({ a: "manual", b: "manual", c: "1" });
 
       await run(1, "pull", "kv/a");
-      equal(readFile("kv/a"), "1");
+      equal(readFile("kv/a"), "2");
       await run(0, "pull", "kv/a", "--overwrite");
       match(await run(0, "push", "kv/b"), /overridden:\n {2}kv\/b: changed in Consul/);
       await start();

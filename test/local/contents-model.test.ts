@@ -1,6 +1,7 @@
 import { deepEqual, equal, ok } from "assert/strict";
 import fc from "fast-check";
 import type { ConsulClient } from "../../lib/consul/api/client";
+import type { ItemRef } from "../../lib/consul/kinds/model";
 import { PlanRejectedError } from "../../lib/contents/guards";
 import { isWrite } from "../../lib/contents/step";
 import { planSync, sync } from "../../lib/contents/sync";
@@ -28,17 +29,23 @@ interface Model {
   revision: Revision;
   readonly history: Revision[];
   readonly snapshots: (() => Promise<void>)[];
+  /** The values that were committed. */
+  readonly committed: Set<string>;
+  /** By key, the file that its stack's last update had, if no event since then makes that uncertain. */
+  readonly deployed: Map<string, string>;
   /** Makes every value unique. */
   clock: number;
 }
 
-const key = fc.constantFrom("config/a", "config/b", "config/x/a", "config/x/b", "config/y/a");
+const keyNames = ["config/a", "config/b", "config/x/a", "config/x/b", "config/y/a"];
+const key = fc.constantFrom(...keyNames);
 const folder = fc.constantFrom<Folder>("main", "orders", "billing");
 const stack = fc.constantFrom<Stack>("servers", "agents");
 const event = fc.oneof(
-  { weight: 4, arbitrary: fc.record({ type: fc.constant("edit"), key, folder }) },
+  { weight: 3, arbitrary: fc.record({ type: fc.constant("edit"), key, folder }) },
   { weight: 2, arbitrary: fc.record({ type: fc.constant("move"), key, folder }) },
-  { weight: 3, arbitrary: fc.record({ type: fc.constantFrom("remove", "manual write", "manual delete"), key }) },
+  { weight: 2, arbitrary: fc.record({ type: fc.constant("manual write"), key }) },
+  { weight: 2, arbitrary: fc.record({ type: fc.constantFrom("remove", "manual delete"), key }) },
   {
     weight: 3,
     arbitrary: fc.record({
@@ -47,9 +54,18 @@ const event = fc.oneof(
     }),
   },
   {
-    weight: 7,
+    weight: 3,
     arbitrary: fc.record({
-      type: fc.constantFrom("up", "up", "push", "failed up", "killed up", "killed up"),
+      type: fc.constantFrom("uncommitted push", "uncommitted push", "uncommitted deletion", "commit Consul's value"),
+      key,
+      folder,
+      isKilled: fc.boolean(),
+    }),
+  },
+  {
+    weight: 8,
+    arbitrary: fc.record({
+      type: fc.constantFrom("up", "up", "up", "push", "failed up", "killed up", "killed up"),
       stack,
       writes: fc.nat(4),
     }),
@@ -57,6 +73,7 @@ const event = fc.oneof(
 );
 type Event = typeof event extends fc.Arbitrary<infer T> ? T : never;
 type SyncEvent = Extract<Event, { stack: Stack }>;
+type PushEvent = Extract<Event, { isKilled: boolean }>;
 
 class Killed extends Error {}
 
@@ -81,7 +98,12 @@ describe("the contents sync in random histories", function () {
   this.timeout(1_800_000);
   const test = useContentsCluster({ servers: 1 });
   const outcomes = { succeeded: 0, conflict: 0, failed: 0, killed: 0 };
-  const isManual = (value: string): boolean => value.startsWith("manual");
+  const kept = { manual: 0, pushed: 0 };
+
+  function identify({ keys }: Revision, name: string): string {
+    const file = keys.get(name);
+    return file ? `${stackOf[file.folder]}: ${file.value}` : "";
+  }
 
   function checkOut({ keys, objects }: Revision, withInvalidEntry: boolean): void {
     for (const name of Object.keys(stackOf)) writeFiles(test.directory, { [name]: null, [`${name}/.gitkeep`]: "" });
@@ -99,7 +121,8 @@ describe("the contents sync in random histories", function () {
     });
   }
 
-  async function runSync({ revision }: Model, { type, stack, writes }: SyncEvent): Promise<keyof typeof outcomes> {
+  async function runSync(model: Model, { type, stack, writes }: SyncEvent): Promise<keyof typeof outcomes> {
+    const { revision, deployed } = model;
     checkOut(revision, type === "failed up");
     const client = test.cluster.createDirectClient();
     const desired = loadStack(test.directory, stack, stacks[stack]);
@@ -110,10 +133,12 @@ describe("the contents sync in random histories", function () {
       if (type === "failed up" && String(error).includes("Consul rejected")) return "failed";
       if (!(error instanceof PlanRejectedError) || type === "push") throw error;
 
-      // Our own interrupted writes are never a reason for a conflict.
-      for (const { action, live, reason = "" } of (await planSync(client, desired)).steps) {
-        const isJustified = typeof live?.value === "string" && (isManual(live.value) || reason.startsWith("stack "));
-        ok(action !== "conflict" || isJustified, error.message);
+      const conflicts = (await planSync(client, desired)).steps.filter(({ action }) => action === "conflict");
+      for (const { name, live, record, reason = "" } of conflicts) {
+        // An update's own interrupted writes are never a reason for a conflict, and nor is a change on one side.
+        const isFromUpdate = String(live?.value).startsWith("edit") && record?.beforePush === undefined;
+        ok(!isFromUpdate || /^stack |contents push/.test(reason), error.message);
+        ok(!deployed.has(name) || deployed.get(name) !== identify(revision, name), error.message);
       }
       return "conflict";
     }
@@ -127,8 +152,10 @@ describe("the contents sync in random histories", function () {
   }
 
   async function syncAndVerify(model: Model, event: SyncEvent): Promise<void> {
-    const { keys, objects } = model.revision;
-    model.history.push(structuredClone(model.revision));
+    const { revision, committed, deployed } = model;
+    const { keys, objects } = revision;
+    model.history.push(structuredClone(revision));
+    for (const { value } of keys.values()) committed.add(value);
     const before = await test.consul.keys();
     const outcome = await runSync(model, event);
     const after = await test.consul.keys();
@@ -137,12 +164,26 @@ describe("the contents sync in random histories", function () {
     for (const [name, value] of Object.entries(before)) {
       const wasEverDeclared = model.history.some((revision) => revision.keys.has(name));
       if (keys.has(name)) ok(name in after, `${name} is in a folder and was deleted`);
-      if (!wasEverDeclared || (isManual(value) && event.type !== "push")) equal(after[name], value);
+      if (event.type === "push" ? !wasEverDeclared && value.startsWith("manual") : !committed.has(value)) {
+        equal(after[name], value, `${name} had a value that was never committed`);
+      }
     }
-    if (outcome === "conflict") deepEqual(after, before);
+    if (outcome === "conflict") return deepEqual(after, before);
+
+    const wasDeployed = new Map(deployed);
+    for (const [name, file] of deployed) if (file !== identify(revision, name)) deployed.delete(name);
     if (outcome !== "succeeded") return;
 
-    for (const [name, { folder, value }] of keys) if (stackOf[folder] === event.stack) equal(after[name], value);
+    for (const [name, { folder, value }] of keys) {
+      if (stackOf[folder] !== event.stack) continue;
+
+      if (after[name] !== value) {
+        ok(event.type !== "push" && after[name] === before[name], `${name} was not written`);
+        ok((wasDeployed.get(name) ?? value).endsWith(value), `the new file of ${name} was skipped without an error`);
+        kept[after[name]?.startsWith("manual") ? "manual" : "pushed"]++;
+      } else if (event.type === "push") deployed.delete(name);
+      else deployed.set(name, identify(revision, name));
+    }
     if (event.stack === "servers") {
       const instances = await test.consul.get<{ Address: string; ServiceID: string }[]>("catalog/service/pg");
       deepEqual(
@@ -151,6 +192,22 @@ describe("the contents sync in random histories", function () {
       );
       deepEqual((await test.consul.get("config/service-defaults/web"))?.Meta, { objects: String(objects) });
     }
+  }
+
+  /** Pushes one key from a checkout whose edit the other checkouts never get. */
+  async function pushUncommitted(model: Model, { type, key, folder, isKilled }: PushEvent): Promise<void> {
+    const draft = structuredClone(model.revision);
+    const file = { folder, ...draft.keys.get(key), value: `pushed ${model.clock}` };
+    if (type === "uncommitted deletion") draft.keys.delete(key);
+    else draft.keys.set(key, file);
+    checkOut(draft, false);
+
+    const stack = stackOf[file.folder];
+    const client = test.cluster.createDirectClient();
+    const options = { force: true, isSelected: ({ name }: ItemRef) => name === key };
+    const desired = loadStack(test.directory, stack, stacks[stack]);
+    if (isKilled) await sync(dyingClient(client, 0), desired, options).catch((error) => ok(error instanceof Killed));
+    else await sync(client, desired, options);
   }
 
   async function apply(model: Model, event: Event): Promise<unknown> {
@@ -182,14 +239,22 @@ describe("the contents sync in random histories", function () {
         return test.consul.request("DELETE", `kv/${event.key}`);
       case "snapshot":
         return snapshots.push(await test.consul.snapshot());
+      case "uncommitted push":
+      case "uncommitted deletion":
+        return pushUncommitted(model, event);
+      case "commit Consul's value": {
+        const value = (await test.consul.keys())[event.key];
+        return value && revision.keys.set(event.key, { folder: event.folder, ...revision.keys.get(event.key), value });
+      }
       case "restore":
+        model.deployed.clear();
         return snapshots[event.choice % snapshots.length]?.();
       default:
         return syncAndVerify(model, event);
     }
   }
 
-  it("loses no declared or unmanaged key, and leaves no difference after a successful sync", async () => {
+  it("overwrites no value that was never committed, and stops only at a change on both sides", async () => {
     const property = fc.property(fc.array(event, { minLength: 60, maxLength: 60 }), async (events) => {
       await test.reset();
       await test.consul.putKeys({ "config/x/unmanaged": "manual" });
@@ -197,17 +262,23 @@ describe("the contents sync in random histories", function () {
         revision: { keys: new Map(), objects: 0 },
         history: [],
         snapshots: [await test.consul.snapshot()],
+        committed: new Set(),
+        deployed: new Map(),
         clock: 0,
       };
+      for (const [i, key] of keyNames.slice(1).entries()) {
+        await apply(model, { type: "edit", key, folder: i % 2 === 0 ? "main" : "billing" });
+      }
+      for (const stack of ["servers", "agents"] as const) await apply(model, { type: "up", stack, writes: 0 });
       for (const event of events) await apply(model, event);
 
-      // Nothing that a stack wrote is orphaned.
+      // Nothing that an update wrote is orphaned.
       model.revision.keys.clear();
       for (const stack of ["servers", "agents"] as const) {
         await syncAndVerify(model, { type: "push", stack, writes: 0 });
       }
       deepEqual(
-        Object.values(await test.consul.keys()).filter((value) => !isManual(value)),
+        Object.values(await test.consul.keys()).filter((value) => value.startsWith("edit")),
         [],
       );
     });
@@ -220,7 +291,7 @@ describe("the contents sync in random histories", function () {
       noDefaultPlugins: true,
       plugins: [fc.defaultReporter({ includeErrorInReport: true })],
     });
-    console.log(`      syncs: ${JSON.stringify(outcomes)}`);
-    ok(Object.values(outcomes).every((count) => count > 0));
+    console.log(`      syncs: ${JSON.stringify(outcomes)}, hotfixes kept: ${JSON.stringify(kept)}`);
+    ok(Object.values({ ...outcomes, ...kept }).every((count) => count > 0));
   });
 });

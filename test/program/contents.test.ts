@@ -1,10 +1,11 @@
-import { deepEqual, equal, match, ok, rejects } from "assert/strict";
+import { deepEqual, doesNotMatch, equal, match, ok, rejects } from "assert/strict";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "fs";
 import { join, relative } from "path";
 import { runFixture } from "../../cli/offline/fixtures";
 import { programDir } from "../../cli/project/paths";
 import { ContentsFolder } from "../../components/contents/folder";
 import { ContentsSync } from "../../components/contents/sync";
+import { formatOrders, ordersKey } from "../support/fixtures/orders-document";
 import { elementAt } from "../support/harness/health";
 import { writeFiles } from "../support/project/files";
 
@@ -81,6 +82,19 @@ describe("contents folders in the program", () => {
       runFixture("prod", (config) => Object.assign(config, settings, { "consul:apps": apps })),
       /refusing to write .* Spring ignores this key/s,
     ).finally(() => writeFiles(folder, { "kv/config/orders": null }));
+  });
+
+  it("put their warnings into the output that a comment compares with, unless .consulignore silences them", async () => {
+    const readWarnings = async (): Promise<string> => {
+      const { outputs } = await runFixture("prod", (config) => Object.assign(config, settings));
+      return JSON.stringify(outputs.warnings);
+    };
+
+    writeFiles(folder, { [`kv/${ordersKey}`]: formatOrders({ password: "" }) });
+    match(await readWarnings(), /orders\/data: may contain a plaintext secret/);
+    writeFiles(folder, { ".consulignore": `!kv/${ordersKey}` });
+    doesNotMatch(await readWarnings(), /plaintext/);
+    writeFiles(folder, { "kv/config/orders": null, ".consulignore": null });
   });
 
   it("are rejected up front if the folder is invalid or another stack manages the servers", async () => {

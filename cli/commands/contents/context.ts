@@ -13,7 +13,7 @@ import {
 } from "../../../lib/contents/desired";
 import { ownerOf } from "../../../lib/contents/ledger";
 import type { ObserveOptions } from "../../../lib/contents/observe";
-import { findRelatedContentsFolders } from "../../../settings/loading/related-stacks";
+import { findRelatedContentsFolders, listRelatedStacks } from "../../../settings/loading/related-stacks";
 import { formatReference } from "../../deployment/hints";
 import type { Stack } from "../../deployment/stack";
 import type { OperationReport } from "../../operation/steps";
@@ -63,6 +63,7 @@ export function loadFolders(stack: Stack, folder: string | undefined, isPull: bo
       settings,
       sources,
       otherDirectories,
+      otherStacks: listRelatedStacks(projectDir, name, settings),
       isPull,
     }),
     settings,

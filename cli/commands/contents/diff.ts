@@ -9,7 +9,7 @@ import { planSync } from "../../../lib/contents/sync";
 import { Context, planScope, FolderResult } from "./context";
 import { countUndeclared } from "./undeclared";
 
-/** Reports what a sync would write, or stop at. */
+/** Reports what a sync would write, keep as a hotfix, or stop at. */
 export async function diff(context: Context, namesOnly: boolean): Promise<FolderResult[]> {
   const { client, desired, selection } = context;
   const { stack } = desired;
@@ -22,7 +22,7 @@ export async function diff(context: Context, namesOnly: boolean): Promise<Folder
   return desired.folders.map(({ id, directory: folder }) => {
     const drift = steps.filter((step) => {
       const isDeclaredOrManaged = step.declared !== undefined || step.record !== undefined;
-      const differs = isWrite(step) || step.action === "conflict";
+      const differs = isWrite(step) || step.action === "conflict" || step.action === "keep";
       return step.folder === id && isDeclaredOrManaged && differs;
     });
     const onlyInConsul = undeclared.reduce((sum, group) => sum + (group.folder === id ? group.count : 0), 0);

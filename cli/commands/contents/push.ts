@@ -4,7 +4,7 @@ import { formatKept, formatSection } from "../../../lib/contents/format";
 import { pathOf } from "../../../lib/consul/kinds/model";
 import { retryTransient } from "../../../lib/consul/api/retry";
 import { isWrite } from "../../../lib/contents/step";
-import { checkPlan, planSync, sync, SyncOptions, SyncResult } from "../../../lib/contents/sync";
+import { checkPlan, formatWarnings, planSync, sync, SyncOptions, SyncResult } from "../../../lib/contents/sync";
 import { showProgress } from "../../framework/output";
 import { Context, planScope, FolderResult } from "./context";
 
@@ -17,6 +17,7 @@ export async function planChanges(context: Context, prune: boolean): Promise<Syn
   // A step is the plan for one item: `live` is what Consul has, and `record` what the ledger has.
   selection.assertMatches(plan.steps.filter(({ live, record }) => live ?? record));
   checkPlan(desired, plan, options);
+  for (const warning of formatWarnings(desired, plan.steps)) showProgress(`warning: ${warning}`);
   return { written: plan.steps.filter(isWrite), kept: plan.steps.filter(({ reason }) => reason !== undefined) };
 }
 

@@ -43,6 +43,8 @@ export interface DeclaredItem extends Item {
   readonly file?: string | undefined;
   /** Whether its value is, or refers to, a Pulumi secret. */
   readonly secret: boolean;
+  /** The fields of a key's file into which secrets were inserted. */
+  readonly secretFields?: readonly string[] | undefined;
 }
 
 /** An item as Consul returned it. */

@@ -51,7 +51,7 @@ export function lintItem(item: Item & { readonly file: string }): string[] {
   }
 
   const secret = looksSecret(item)
-    ? `may contain a plaintext secret. See Secrets in ${formatDocsPath("operations/contents.md")}`
+    ? `may contain a plaintext secret. If not, add "!${item.file}" to .consulignore. See ${formatDocsPath("operations/contents.md#secrets")}`
     : undefined;
   return [invalidKeyReason(item), syntaxWarning(item), whitespaceWarning(item), secret].flatMap((warning) =>
     warning === undefined ? [] : [`${item.file}: ${warning}`],

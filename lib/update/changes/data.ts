@@ -7,7 +7,7 @@ import { attachFolder, releaseOwner, renameOwner } from "../../contents/attach";
 import type { DesiredState } from "../../contents/desired";
 import { formatKept, formatResult } from "../../contents/format";
 import type { DeclaredItem } from "../../consul/kinds/model";
-import { sync } from "../../contents/sync";
+import { formatWarnings, sync } from "../../contents/sync";
 import { formatDocsPath } from "../../util/hints";
 import { lockForWrite } from "../run";
 import type { Update } from "../update";
@@ -59,6 +59,9 @@ export async function syncContents(
 ): Promise<void> {
   const { written, kept } = await sync(client, desired, {
     tokens,
+    review: (steps) => {
+      for (const warning of formatWarnings(desired, steps)) update.log.warn(`${name}: ${warning}`);
+    },
     beforeWrite: () => lockForWrite(update),
     progress: (message) => update.log.progress(`${name}: ${message}`),
   });

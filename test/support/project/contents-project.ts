@@ -6,7 +6,7 @@ import {
   resolveSecrets,
 } from "../../../lib/contents/desired";
 import { ownerOf } from "../../../lib/contents/ledger";
-import { findRelatedContentsFolders } from "../../../settings/loading/related-stacks";
+import { findRelatedContentsFolders, listRelatedStacks } from "../../../settings/loading/related-stacks";
 
 export type StackSettings = ContentsSettings<string> & { readonly serversStack?: string };
 
@@ -14,8 +14,9 @@ export type StackSettings = ContentsSettings<string> & { readonly serversStack?:
 export function loadStack(project: string, stack: string, settings: StackSettings): DesiredState {
   const sources = configuredFolders(settings, project);
   const otherDirectories = findRelatedContentsFolders(project, stack, settings);
+  const otherStacks = listRelatedStacks(project, stack, settings);
   return resolveSecrets(
-    loadDesiredState({ stack, owner: ownerOf("consul", stack), settings, sources, otherDirectories }),
+    loadDesiredState({ stack, owner: ownerOf("consul", stack), settings, sources, otherDirectories, otherStacks }),
     settings,
   );
 }

@@ -17,10 +17,10 @@ describe("the messages in a pull request comment", () => {
       { message: "b", urn: "urn:pulumi:prod::consul::consul:index:ConsulCluster::consul" },
       { message: "a field is deprecated", urn: secretUrn },
       { message: "using pulumi-resource-tls from $PATH at /bin/pulumi-resource-tls" },
-      { message: "consul-contents: check these files:\n  a" },
+      { message: "consul-contents: check these files:\n  c\n  d" },
     );
 
-    deepEqual(listWarnings(digest), ["a", "b"]);
+    deepEqual(listWarnings(digest), ["a", "b", "c", "d"]);
   });
 
   it("include a hook's error, but not the text of a provider's error or of an exception", () => {

@@ -3,7 +3,7 @@ import { idOf } from "../../../../lib/consul/kinds/model";
 import type { DesiredState } from "../../../../lib/contents/desired";
 import type { LedgerRecord } from "../../../../lib/contents/ledger";
 import { PlanOptions, planSteps } from "../../../../lib/contents/plan";
-import { confirmedRecord, pendingRecord } from "../../../../lib/contents/records";
+import { confirmedRecord, pendingRecord, pushedRecord } from "../../../../lib/contents/records";
 import type { Decision, ItemState } from "../../../../lib/contents/step";
 
 const key = { kind: "keys", name: "config/limit", folder: "main" } as const;
@@ -38,6 +38,8 @@ function decide({ item, others = [], options = {}, desired }: Case): Decision["a
 const changed = { live: withValue("changed") };
 const declared = { declared: withValue("2") };
 const force = { force: true };
+const unchanged = { declared: withValue("1") };
+const pushed = { live: withValue("3"), record: pushedRecord(writtenBy("blue"), writtenBy("blue", "3")) };
 
 const cases: Record<string, [Decision["action"], Case]> = {
   "that the stack wrote and has removed": ["delete", {}],
@@ -63,6 +65,22 @@ const cases: Record<string, [Decision["action"], Case]> = {
   "with a new value": ["update", { item: declared }],
   "with a new value, but changed in Consul": ["conflict", { item: { ...declared, ...changed } }],
   "with a new value and changed, if forced": ["update", { item: { ...declared, ...changed }, options: force }],
+  "that was changed only in Consul": ["keep", { item: { ...unchanged, ...changed } }],
+  "that was changed only in Consul, if forced": ["update", { item: { ...unchanged, ...changed }, options: force }],
+  "that was deleted only in Consul": ["create", { item: { ...unchanged, live: undefined } }],
+  "that was changed in Consul, and has moved here unchanged": [
+    "keep",
+    { item: { ...unchanged, ...changed, record: undefined }, others: [{ ...writtenBy("green"), moved: true }] },
+  ],
+  "that was pushed, with the file as it was": ["keep", { item: { ...unchanged, ...pushed } }],
+  "that was pushed, with another new value": ["conflict", { item: { ...declared, ...pushed } }],
+  "that was pushed and then committed": ["adopt", { item: { ...pushed, declared: withValue("3") } }],
+  "that was pushed and then removed": ["conflict", { item: pushed }],
+  "that a push has added": ["keep", { item: { record: pushedRecord(undefined, writtenBy("blue")) } }],
+  "that a push has deleted": [
+    "keep",
+    { item: { ...unchanged, live: undefined, record: pushedRecord(writtenBy("blue")) } },
+  ],
   "that is new, but has another stack's value": [
     "conflict",
     { item: { ...declared, record: undefined }, others: [writtenBy("green")] },
