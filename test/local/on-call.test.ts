@@ -72,11 +72,13 @@ describe("docs/operations/on-call.md", function () {
     await consul.put("kv/config/orders/db", "db-2.example.com");
 
     const laterId = await consul.save();
+    await consul.put("kv/config/orders/db", "db-3.example.com");
 
     const periods = (await run("--history")).stdout.replace(/^\S+Z /gm, "");
     equal(
       periods,
-      `(1 snapshot, up to ${snapshotId}):\n  db-1.example.com\n(1 snapshot, up to ${laterId}):\n  db-2.example.com\n`,
+      `(1 snapshot, up to ${snapshotId}):\n  db-1.example.com\n(1 snapshot, up to ${laterId}):\n` +
+        "  -db-1.example.com\n  +db-2.example.com\nNow:\n  -db-2.example.com\n  +db-3.example.com\n",
     );
     equal((await run("snapshot get SNAPSHOT_ID", { SNAPSHOT_ID: snapshotId })).stdout, "db-1.example.com");
     match(

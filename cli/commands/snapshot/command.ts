@@ -48,7 +48,8 @@ Needs no quorum, and keeps no copy of the snapshot.
 
 A pipe or a file gets the value byte for byte, with no line break added. A value that is not UTF-8 needs --json.
 
-With --history, read the key from every stored snapshot, and print each value with the times at which it was seen.`;
+With --history, read the key from every stored snapshot and from the cluster. It prints the first value, then each \
+change as a diff, with the times at which it was seen. Secrets are masked, except with --json.`;
 
 const getExamples = [
   "latest config/orders/db",

@@ -1,6 +1,14 @@
-// `snapshot get --history`: reads one key from every stored snapshot. Only one snapshot is on this machine at a time.
+// `snapshot get --history`: reads one key from every stored snapshot, and from the cluster. Only one snapshot is on this
+// machine at a time.
 
 import { isUtf8 } from "buffer";
+import type { ConsulClient } from "../../../lib/consul/api/client";
+import { bytesOf, toKeyValue, Value } from "../../../lib/consul/kinds/model";
+import { secretsOf, SecretValues } from "../../../lib/contents/desired";
+import { formatDiff } from "../../../lib/contents/format";
+import { decodeShard, shardKeyOf } from "../../../lib/contents/ledger";
+import { mergeSecretFields, SecretUse } from "../../../lib/contents/mask";
+import { getKeys } from "../../../lib/contents/transactions";
 import { KeyEntry, readKeys } from "../../../lib/snapshots/keys";
 import { formatCommand } from "../../../lib/util/hints";
 import { showProgress } from "../../framework/output";
@@ -15,6 +23,17 @@ interface HistoryOptions {
   readonly since?: Date | undefined;
   /** Set for servers on ECS. */
   readonly budget?: CommandBudget | undefined;
+  /** Undefined if the snapshots are another cluster's. */
+  readonly consul?: ConsulClient | undefined;
+  /** The stack's settings, whose secrets are masked. */
+  readonly settings?: SecretValues | undefined;
+}
+
+/** A value of the key, with the ledger's records of that time, which say where it has secrets. */
+interface Version {
+  readonly heading: string;
+  readonly content: Content;
+  readonly records: readonly SecretUse[];
 }
 
 // `--json` prints the interfaces below, so their field names are part of the public API.
@@ -33,12 +52,12 @@ interface Period extends Content {
   snapshots: number;
 }
 
-/** @throws if no snapshot has the key */
+/** @throws if neither a snapshot nor the cluster has the key */
 export async function getHistory(
   inventory: Inventory,
   key: string,
   workspace: Workspace,
-  { since = new Date(0), budget }: HistoryOptions,
+  { since = new Date(0), budget, consul, settings = {} }: HistoryOptions,
 ): Promise<SnapshotResult> {
   const warnings = [...inventory.warnings];
   const snapshots = omitFollowers(inventory.snapshots)
@@ -52,31 +71,65 @@ export async function getHistory(
   workspace.onClose(() => Promise.try(() => closed.abort()));
 
   const periods: Period[] = [];
+  const records = new Map<Content, readonly SecretUse[]>();
   let longerKey: string | undefined;
   for (const [i, stored] of snapshots.entries()) {
     closed.signal.throwIfAborted();
-    const reading = readFirstKey(workspace, stored, key);
+    const reading = readSnapshot(workspace, stored, key);
     showProgress(`snapshot ${i + 1} of ${snapshots.length}`, true);
 
     try {
-      const entry = await reading;
+      const { entry, shard } = await reading;
       const isExact = entry?.key.equals(Buffer.from(key));
       if (!isExact) longerKey ??= entry?.key.toString();
-      addToPeriods(periods, stored, toContent(isExact ? entry : undefined));
+      const period = addToPeriods(periods, stored, toContent(isExact ? entry : undefined));
+      const found = findRecords(shard?.value, key);
+      if (found.length > 0) records.set(period, found);
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === "ENOSPC") throw error;
       warnings.push(`a change may be missing: ${(error as Error).message.replace(/\nChoose another .*/, "")}`);
     }
   }
 
-  if (periods.every(({ value }) => value === null)) {
+  const { live, problem } = await readLive(consul, key);
+  const versions = periods.map((period) => ({
+    heading: formatHeading(period),
+    content: period as Content,
+    records: records.get(period) ?? [],
+  }));
+  if (live) versions.push(live);
+  if (versions.every(({ content }) => content.value === null)) {
     throw new Error([describeMissingKey(key, periods, longerKey), ...warnings].join("\n"));
   }
+
+  const lines = versions.flatMap((version, i) =>
+    formatVersion(key, version, versions.slice(0, i), secretsOf(settings)),
+  );
+  if (!live) lines.push(`Now: unknown, so a later change may be missing. ${problem}`);
   return {
     exitCode: warnings.length === 0 ? 0 : 1,
-    lines: [...periods.flatMap(formatPeriod), ...warnings.map((warning) => `Warning: ${warning}`)],
-    json: { ok: warnings.length === 0, key, history: periods, warnings },
+    lines: [...lines, ...warnings.map((warning) => `Warning: ${warning}`)],
+    json: { ok: warnings.length === 0, key, history: periods, live: live?.content ?? null, warnings },
   };
+}
+
+async function readLive(consul: ConsulClient | undefined, key: string): Promise<{ live?: Version; problem?: string }> {
+  if (consul === undefined) return { problem: "With --from, the cluster is not queried" };
+
+  try {
+    const shardKey = shardKeyOf({ kind: "keys", name: key });
+    const items = await getKeys(consul.send, [key, shardKey]);
+    const [entry, shard] = [key, shardKey].map((name) => items.find((item) => item.name === name));
+
+    const content = toContent(entry && { value: bytesOf(entry.value), flags: BigInt(entry.flags ?? 0) });
+    return { live: { heading: "Now", content, records: findRecords(shard && bytesOf(shard.value), key) } };
+  } catch (error) {
+    return { problem: `Cannot read the key from the cluster: ${(error as Error).message.trim()}` };
+  }
+}
+
+function findRecords(shard: Buffer | undefined, key: string): SecretUse[] {
+  return decodeShard(shard?.toString() ?? "").filter(({ name }) => name === key);
 }
 
 /** Without this, the copies would use most of the day's commands, and only then fail. */
@@ -93,36 +146,66 @@ async function checkBudget(snapshots: readonly StoredSnapshot[], budget: Command
   );
 }
 
-/** Keys are in byte order, so the key itself precedes all longer ones. */
-async function readFirstKey(workspace: Workspace, stored: StoredSnapshot, key: string): Promise<KeyEntry | undefined> {
+async function readSnapshot(
+  workspace: Workspace,
+  stored: StoredSnapshot,
+  key: string,
+): Promise<Record<"entry" | "shard", KeyEntry | undefined>> {
   const { file } = await downloadSnapshot(workspace, stored);
+  const entry = await readFirstKey(file, key);
+  return { entry, shard: entry && (await readFirstKey(file, shardKeyOf({ kind: "keys", name: key }))) };
+}
+
+/** Keys are in byte order, so the key itself precedes all longer ones. */
+async function readFirstKey(file: string, key: string): Promise<KeyEntry | undefined> {
   for await (const entry of readKeys(file, key)) return entry;
   return undefined;
 }
 
-function toContent(entry: KeyEntry | undefined): Content {
+function toContent(entry: Pick<KeyEntry, "value" | "flags"> | undefined): Content {
   const encoding = entry === undefined || isUtf8(entry.value) ? "utf8" : "base64";
   return { value: entry?.value.toString(encoding) ?? null, encoding, flags: String(entry?.flags ?? 0) };
 }
 
-function addToPeriods(periods: Period[], { id, taken }: StoredSnapshot, content: Content): void {
-  const current = periods.at(-1);
-  if (current?.value === content.value && current.encoding === content.encoding && current.flags === content.flags) {
-    current.last = { id, taken };
-    current.snapshots++;
-  } else {
-    periods.push({ first: { id, taken }, last: { id, taken }, snapshots: 1, ...content });
-  }
+function isSame(a: Content, b: Content): boolean {
+  return a.value === b.value && a.encoding === b.encoding && a.flags === b.flags;
 }
 
-function formatPeriod({ first, last, snapshots, value, encoding, flags }: Period): string[] {
-  const times = [...new Set([first, last].map(({ taken }) => taken?.toISOString().replace(".000Z", "Z")))].join(" to ");
-  const heading = `${times} (${formatCount(snapshots, "snapshot")}, up to ${last.id})`;
-  if (value === null) return [`${heading}: missing`];
+function addToPeriods(periods: Period[], { id, taken }: StoredSnapshot, content: Content): Period {
+  let period = periods.at(-1);
+  if (!period || !isSame(period, content)) {
+    period = { first: { id, taken }, last: { id, taken }, snapshots: 0, ...content };
+    periods.push(period);
+  }
+  period.last = { id, taken };
+  period.snapshots++;
+  return period;
+}
 
-  const notes = [value === "" && "empty", encoding === "base64" && "in base64", flags !== "0" && `flags ${flags}`];
-  const lines = value === "" ? [] : value.replace(/\r?\n$/, "").split(/\r?\n/);
-  return [`${heading}: ${notes.filter(Boolean).join(", ")}`.trimEnd(), ...lines.map((line) => `  ${line}`)];
+function formatHeading({ first, last, snapshots }: Period): string {
+  const times = [...new Set([first, last].map(({ taken }) => taken?.toISOString().replace(".000Z", "Z")))].join(" to ");
+  return `${times} (${formatCount(snapshots, "snapshot")}, up to ${last.id})`;
+}
+
+function toValue({ value, encoding }: Content): Value {
+  return toKeyValue(Buffer.from(value ?? "", encoding));
+}
+
+/** The first value is printed whole, and each later one as a diff from the last value that the key had. */
+function formatVersion(name: string, version: Version, earlier: readonly Version[], secrets: string[]): string[] {
+  const { heading, content } = version;
+  const previous = earlier.findLast(({ content }) => content.value !== null);
+  if (content.value === null) return [`${heading}: missing`];
+  if (previous && isSame(previous.content, content)) return [`${heading}: the same value`];
+
+  const records = [...(previous?.records ?? []), ...version.records];
+  const values = { before: previous && toValue(previous.content), after: toValue(content) };
+  const use = { secret: records.some(({ secret }) => secret), secretFields: mergeSecretFields(records) };
+  const diff = formatDiff({ kind: "keys", name, ...values, ...use }, secrets);
+
+  const notes = [content.value === "" && "empty", content.flags !== "0" && `flags ${content.flags}`];
+  const lines = diff.map((line) => `  ${previous ? line : line.replace(/^\+/, "")}`.replace(/\r$/, ""));
+  return [`${heading}: ${notes.filter(Boolean).join(", ")}`.trimEnd(), ...lines];
 }
 
 function describeEmptyRange({ snapshots }: Inventory): string {

@@ -177,16 +177,17 @@ async function readHistory(
   if (operand !== undefined) throw new UsageError("--history takes no snapshot. To select a stack, pass --stack");
 
   if (from !== undefined) {
-    const { source } = await openSourceWithoutServers(from, options);
+    const { source, deployment } = await openSourceWithoutServers(from, options);
     if ("file" in source || source.id !== undefined) {
       throw new UsageError("--history needs --from oss://BUCKET/PREFIX/");
     }
-    return getHistory(await listSource(source), key, workspace, { since });
+    return getHistory(await listSource(source), key, workspace, { since, settings: deployment?.settings });
   }
 
   const context = await connect(options, workspace);
   showProgress("listing the snapshots");
-  return getHistory(await listSnapshots(context), key, workspace, { since, budget: context.store.budget });
+  const { consul, settings, store } = context;
+  return getHistory(await listSnapshots(context), key, workspace, { since, budget: store.budget, consul, settings });
 }
 
 /** Fetches a snapshot for an action that only reads it. */

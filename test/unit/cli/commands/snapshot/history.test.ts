@@ -1,4 +1,4 @@
-import { deepEqual, equal, match, rejects } from "assert/strict";
+import { deepEqual, doesNotMatch, equal, match, rejects } from "assert/strict";
 import { existsSync } from "fs";
 import { writeFile } from "fs/promises";
 import { mock } from "node:test";
@@ -6,7 +6,9 @@ import { getHistory } from "../../../../../cli/commands/snapshot/history";
 import { CommandBudget } from "../../../../../cli/snapshots/command-budget";
 import { StoredSnapshot } from "../../../../../cli/snapshots/inventory";
 import { Workspace } from "../../../../../cli/snapshots/workspace";
+import { encodeShard, shardKeyOf } from "../../../../../lib/contents/ledger";
 import { parseSnapshotTime } from "../../../../../lib/snapshots/files";
+import { formatOrders, ordersKey } from "../../../../support/fixtures/orders-document";
 import { buildSnapshot } from "../../../../support/fixtures/snapshot-file";
 
 describe("snapshot get --history", function () {
@@ -51,7 +53,7 @@ describe("snapshot get --history", function () {
 
   it("lists each value with its times, also one that returns", async () => {
     const { exitCode, lines } = await read(
-      storeDaily("a: 1\nb: 2\n", "a: 1\nb: 2\n", undefined, "", Buffer.of(0xff), "a: 1\nb: 2\n"),
+      storeDaily("a: 1\nb: 2\n", "a: 1\nb: 2\n", undefined, "a: 1\nb: 2\n", "", Buffer.of(0xff)),
     );
 
     equal(exitCode, 0);
@@ -60,13 +62,51 @@ describe("snapshot get --history", function () {
       "  a: 1",
       "  b: 2",
       "2027-06-03T06:17:00Z (1 snapshot, up to 20270603T061700Z-consul-1): missing",
-      "2027-06-04T06:17:00Z (1 snapshot, up to 20270604T061700Z-consul-1): empty",
-      "2027-06-05T06:17:00Z (1 snapshot, up to 20270605T061700Z-consul-1): in base64",
-      "  /w==",
+      "2027-06-04T06:17:00Z (1 snapshot, up to 20270604T061700Z-consul-1): the same value",
+      "2027-06-05T06:17:00Z (1 snapshot, up to 20270605T061700Z-consul-1): empty",
+      "  @@ -1,2 +1,0 @@",
+      "  -a: 1",
+      "  -b: 2",
       "2027-06-06T06:17:00Z (1 snapshot, up to 20270606T061700Z-consul-1):",
-      "  a: 1",
-      "  b: 2",
+      "  +(binary of 1 bytes, SHA-256 a8100ae6aa19...)",
+      "Now: unknown, so a later change may be missing. With --from, the cluster is not queried",
     ]);
+  });
+
+  /** A cluster that answers every transaction with these keys. */
+  function createCluster(keys: Record<string, string>) {
+    const Results = Object.entries(keys).map(([Key, value]) => ({ KV: { Key, Value: btoa(value), Flags: 0 } }));
+    const send = (requests: object[]) =>
+      Promise.resolve(requests.map((request) => ({ request, status: 200, text: JSON.stringify({ Results }) })));
+    return { send };
+  }
+
+  it("ends with the live value, as a diff, and shows no old password or secret of the stack", async () => {
+    const key = { kind: "keys", name: ordersKey } as const;
+    const record = { ...key, owner: "consul/prod", folder: "main", secret: true, secretFields: ["merchant"] } as const;
+    const version = (n: number, poolSize: string) => ({
+      [ordersKey]: formatOrders({ password: `hunter${n}`, merchant: `hunter-m${n}`, poolSize }),
+      [shardKeyOf(key)]: encodeShard([record]),
+    });
+    const snapshots = [1, 2].map((n) => store(`2027060${n}T061700Z-consul-1`, buildSnapshot(version(n, "10"))));
+
+    const { exitCode, lines } = await read(snapshots, ordersKey, { consul: createCluster(version(2, "50")) });
+
+    equal(exitCode, 0);
+    const text = lines.join("\n");
+    doesNotMatch(text, /hunter/);
+    match(text, /\n {2}- +merchant: \[secret\]\n {2}\+ +merchant: \[secret\]\n/);
+    match(text, /\nNow:\n {2}@@ -7,7 \+7,7 @@\n(.*\n){3} {2}- +maximum-pool-size: 10\n {2}\+ +maximum-pool-size: 50\n/);
+    equal(text.match(/shutdown: graceful/g)?.length, 1);
+  });
+
+  it("shows a key that is newer than every snapshot, and says if it cannot read the cluster", async () => {
+    const snapshots = storeDaily("a");
+    const newKey = await read(snapshots, "new", { consul: createCluster({ new: "1" }) });
+    deepEqual(newKey.lines.slice(1), ["Now:", "  1"]);
+
+    const { lines } = await read(snapshots, "db", { consul: { send: () => Promise.reject(new Error("No leader")) } });
+    match(lines.at(-1) ?? "", /^Now: unknown, .* Cannot read the key from the cluster: No leader$/);
   });
 
   it("reads one snapshot of each scheduled run since a time", async () => {
@@ -85,7 +125,10 @@ describe("snapshot get --history", function () {
     ]);
 
     equal(exitCode, 1);
-    match(lines.join("\n"), /^ {2}a\nWarning: a change may be missing: 20270531T061700Z-consul-1 .* is corrupt/m);
+    match(
+      lines.join("\n"),
+      /^ {2}a\nNow: .*\nWarning: a change may be missing: 20270531T061700Z-consul-1 .* is corrupt/m,
+    );
   });
 
   it("names the fix for an unknown key", async () => {
