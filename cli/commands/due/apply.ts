@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "util";
-import { packaged } from "../../../lib/util/hints";
+import { formatUpCommand, packaged } from "../../../lib/util/hints";
 import type { Change } from "../../../policy/change";
 import type { Effect } from "../../../policy/effects";
 import { formatReport } from "../../../policy/report";
@@ -123,7 +123,7 @@ function finishesRenewal({ op, type, name, urn }: Change, effects: readonly Effe
 }
 
 function describeResume(stack: string): string {
-  return `Nothing was changed. Merge what should stay, and run \`pulumi up -s ${stack}\` or the deploy job`;
+  return `Nothing was changed. Merge what should stay, and run \`${formatUpCommand(stack)}\` or the deploy job`;
 }
 
 async function preview(job: Job, stack: string, options: readonly string[]): Promise<LivePreview> {

@@ -1,5 +1,5 @@
 import { listVersionWarnings } from "../../../lib/consul/versions/advisories";
-import { formatDocsPath } from "../../../lib/util/hints";
+import { formatDocsPath, formatUpCommand } from "../../../lib/util/hints";
 import { Settings } from "../../../settings";
 import type { StackIdentity } from "../../deployment/hints";
 import type { Stack } from "../../deployment/stack";
@@ -101,7 +101,7 @@ function listBlockers(stack: string, update: Update, hasSettingsInCode: boolean)
   const block = (problem: string, fix: string): DueItem[] => [
     { ...fail(`the last ${kind}, at ${startTime}, ${problem}`, `the schedule is paused. ${fix}`), by: "person" },
   ];
-  const deploy = `run \`pulumi up -s ${stack}\` or the deploy job`;
+  const deploy = `run \`${formatUpCommand(stack)}\` or the deploy job`;
 
   if (result === "in-progress" || result === "not-started") {
     return block("has not finished", `If it was killed, see ${formatDocsPath("runbooks/up-interrupted.md")}`);

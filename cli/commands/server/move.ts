@@ -1,7 +1,7 @@
 // Recreates a server under the same name in another zone. gate.skip lists it from the first edit until it has rejoined,
 // which lets the update replace it, and tells a second run that the move is under way.
 
-import { formatDocsPath } from "../../../lib/util/hints";
+import { formatDocsPath, formatUpCommand } from "../../../lib/util/hints";
 import { createDeployment, Deployment, openServersDeployment } from "../../deployment/deployment";
 import { formatReference } from "../../deployment/hints";
 import { createUnknownServerError } from "../../deployment/servers/hosts";
@@ -283,11 +283,11 @@ async function listInstructions(move: Move): Promise<string[]> {
 
   // Pulumi corrupts its state if it creates a resource that depends on an excluded one that does not exist yet.
   const excludedUrns = await deployer.findUrns(listExcludedUrns(move));
-  const flags = excludedUrns.map((urn) => `--exclude '${urn}'`).join(" ");
+  const flags = excludedUrns.map((urn) => `--exclude '${urn}'`);
 
   const recreate = [
     ...firstEdits.map(formatEdit),
-    `Run \`pulumi up -s ${formatReference(deployment)} --refresh ${flags}\`.`,
+    `Run \`${formatUpCommand(formatReference(deployment), "--refresh", ...flags)}\`.`,
   ];
   return [...(lastEdits.length > 0 ? recreate : []), ...lastEdits.map(formatEdit), `Deploy ${formatTargets(targets)}.`];
 }
