@@ -55,10 +55,7 @@ exec ${shellQuote(consul)} "$@"
     symlinkSync(disk.path, join(cluster, "server-1/data"));
   });
 
-  for (const [freeBytes, reason] of [
-    [65_536, /no space left on device/],
-    [0, /no space left on device|its data disk has 0 KiB free/],
-  ] as const) {
+  for (const freeBytes of [65_536, 0]) {
     it(`names the reason with ${freeBytes} bytes free, and does not advise giving up the only survivor`, async () => {
       writeFileSync(freeBytesFile, String(freeBytes));
 
@@ -66,7 +63,7 @@ exec ${shellQuote(consul)} "$@"
       rmSync(filler);
 
       equal(status, 1, stderr);
-      match(stderr, reason);
+      match(stderr, /no space left on device/i);
       match(stderr, /free space[^]*Run the same command again/);
       doesNotMatch(stderr, /--lost/);
     });

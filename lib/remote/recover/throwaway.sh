@@ -52,9 +52,10 @@ CONFIG
 # read_stats: stores the statistics of the last server in the file `stats`. Fails until it responds.
 read_stats() { "$consul" info -http-addr=unix://http.sock -token-file=token </dev/null >stats 2>/dev/null; }
 
-# print_failure: prints the end of the log, because Consul puts the cause last. On a full disk, the log stays empty.
+# print_failure: prints the end of the log, because Consul puts the cause last. If the log is empty, prints why it
+# cannot be written.
 print_failure() {
-  grep . log | tail -n 1 | tail -c 200 | grep . || df -Pk . | awk 'END { print "its data disk has", $4, "KiB free" }'
+  grep . log | tail -n 1 | tail -c 200 | grep . || { head -c 1 /dev/zero >>log; } 2>&1
 }
 
 # wait_for_throwaway SECONDS COMMAND...: waits until the command succeeds, while the last server runs.
