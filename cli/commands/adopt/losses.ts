@@ -102,12 +102,6 @@ function findRegistrationLosses(cluster: Cluster, strategy: Strategy): PossibleL
   return [onServers, strategy === "restore" ? notRestored : cutOff];
 }
 
-const scriptCheckEffects: Readonly<Record<Strategy, string>> = {
-  takeover: "their instances become critical",
-  stay: "a dead instance looks healthy",
-  restore: "their instances cannot register",
-};
-
 function findNodeLosses(cluster: Cluster, keptNodes: ReadonlySet<string>, strategy: Strategy): PossibleLoss[] {
   const isAffected = ({ node }: NodeItem) => !keptNodes.has(node);
   const agents = cluster.agents.filter(({ name }) => !keptNodes.has(name));
@@ -143,7 +137,7 @@ function findNodeLosses(cluster: Cluster, keptNodes: ReadonlySet<string>, strate
     },
     {
       kind: "scriptChecks",
-      what: `Script and Docker checks do not run, so ${scriptCheckEffects[strategy]}`,
+      what: `Script and Docker checks do not run, so their instances ${strategy === "restore" ? "cannot register" : "become critical"}`,
       fix: "replace them with HTTP, TCP, gRPC or TTL checks first",
       items: cluster.scriptChecks.filter(isAffected).map(({ node, name }) => `${name} on ${node}`),
       sources: [topics.members, topics.registrations],

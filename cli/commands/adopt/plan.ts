@@ -10,7 +10,7 @@ import {
   supportsLeadershipTransfer,
   validateRelease,
 } from "../../../lib/consul/versions/releases";
-import { formatCommand, formatDocsPath } from "../../../lib/util/hints";
+import { formatCommand, formatDocsPath, formatUpCommand } from "../../../lib/util/hints";
 import { findAgentsOnlyBlockers, findMigrationBlockers, findRestoreBlockers, listServerGossipPorts } from "./blockers";
 import { Cluster, findOldestServerVersion, usesTls } from "./cluster";
 import { findLosses, Loss, Strategy } from "./losses";
@@ -65,7 +65,7 @@ export function planAdoption(cluster: Cluster, stack: string): AdoptionPlan[] {
 function planServerMigration(cluster: Cluster, stack: string): AdoptionPlan {
   const oldestVersion = findOldestServerVersion(cluster);
   const version = chooseInitialVersion(oldestVersion);
-  const pulumiUp = `\`pulumi up -s ${stack}\``;
+  const pulumiUp = `\`${formatUpCommand(stack)}\``;
   const canTransferLeadership = oldestVersion !== undefined && supportsLeadershipTransfer(oldestVersion);
   const leaveOrder = canTransferLeadership ? "after you transfer leadership to a new server" : "the leader first";
 
@@ -115,6 +115,12 @@ function planServerMigration(cluster: Cluster, stack: string): AdoptionPlan {
   if (cluster.acls !== false) {
     steps.push({ what: "Revoke the old tokens", applications: "requests with an old token are denied" });
   }
+  steps.push({
+    what:
+      "Rotate the agents' CA, whose key the old servers have " +
+      `(${formatDocsPath("runbooks/certificate-expired.md#rotate-the-agents-ca")})`,
+    applications: noImpact,
+  });
 
   steps.push(...planStackUpgrade(version ?? earlierDefaultVersion, stack));
 
@@ -148,7 +154,7 @@ function planAgentsOnly(cluster: Cluster, stack: string): AdoptionPlan {
     ...planAclPreparation(cluster, createsAgentToken),
     { what: `Fill in Pulumi.${stack}.yaml${secretsHint}`, applications: noImpact },
     {
-      what: `Run \`pulumi up -s ${stack}\`. While it waits, delete the old agents one node at a time`,
+      what: `Run \`${formatUpCommand(stack)}\`. While it waits, delete the old agents one node at a time`,
       applications: agentReplacementImpact,
     },
   ];
@@ -172,7 +178,7 @@ function planAgentsOnly(cluster: Cluster, stack: string): AdoptionPlan {
 }
 
 function planRestore(cluster: Cluster, stack: string): AdoptionPlan {
-  const pulumiUp = `\`pulumi up -s ${stack}\``;
+  const pulumiUp = `\`${formatUpCommand(stack)}\``;
   const tokenOption = cluster.acls === false ? "" : " --with-user-tokens";
   const restore = formatCommand("snapshot", `restore --stack ${stack} --from before.snap${tokenOption}`);
 
@@ -229,7 +235,7 @@ function planStackUpgrade(version: string, stack: string): MigrationTask[] {
 
   const versions = upgrades.map(({ to }) => (isMinorVersion(to) ? `${to}.x` : to)).join(", then ");
   const issues = formatKnownIssues(upgrades.flatMap(({ knownIssues }) => knownIssues));
-  const what = `Set consul:version to ${versions}, with \`pulumi up -s ${stack}\` after each change${issues}`;
+  const what = `Set consul:version to ${versions}, with \`${formatUpCommand(stack)}\` after each change${issues}`;
   return [{ what, applications: electionImpact }];
 }
 

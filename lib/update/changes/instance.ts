@@ -149,7 +149,8 @@ export async function growDataDisk(update: EcsUpdate, server: string, sizeGiB: n
   } catch (error) {
     update.log.warn(
       `cannot grow the file system of ${server} to ${sizeGiB} GiB (${(error as Error).message}). The instance ` +
-        "retries every 10 minutes: check `journalctl -u consul-grow` there",
+        "retries every 10 minutes: check `journalctl -u consul-grow` there, and retry at once with " +
+        "`systemctl start consul-grow`",
     );
   }
 }
