@@ -9,11 +9,17 @@ export function callsApiFromNodes(settings: AnySettings): boolean {
   const { apps, logins, monitoring } = settings;
   const hasTokens = apps !== undefined || logins !== undefined;
 
-  return monitoring?.scrape === true || (hasTokens && connectsThroughAgents(settings) && !canForwardAcl(settings));
+  return monitoring?.scrape === true || (hasTokens && selectTokenRoute(settings) === "job");
+}
+
+/** Through what an update applies the tokens of applications, logins and add-ons. */
+export function selectTokenRoute(settings: AnySettings): "servers" | "agents" | "job" {
+  if (!connectsThroughAgents(settings)) return "servers";
+  return canForwardAcl(settings) ? "agents" : "job";
 }
 
 /** Whether the stack has agents in Kubernetes whose `extraConfig` is sure to let them write ACL objects. */
-export function canForwardAcl({ agents }: AnySettings): boolean {
+function canForwardAcl({ agents }: AnySettings): boolean {
   if (agents?.platform !== "kubernetes") return false;
 
   const listValues = (name: string): string[] =>

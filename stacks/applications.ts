@@ -40,7 +40,8 @@ export function createAddOns(
     const namespaces = listFollowedNamespaces(settings);
     const token = access?.secrets[controllerName] ?? "";
     const controller = namespaces.length > 0 ? createController(cluster, { agents, namespaces, token }) : undefined;
-    if (controller && token !== "") access?.revokeReplacedToken(controller.deployment, controller.secretName);
+    if (controller && token !== "")
+      access?.revokeReplacedToken(controllerName, controller.deployment, controller.secretName);
 
     createInjection(cluster, agents, controller?.deployment);
   }

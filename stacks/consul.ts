@@ -70,8 +70,9 @@ export function createConsulStack(
   if (settings.servers?.platform !== "local") protectFromDestroy(scope, access?.unusedAccount);
 
   const updated = pulumi.all([retired, leader, peersSynced, contentsReleased]);
-  // In an agent stack, nothing in `updated` waits for the contents.
-  const released = servers.lock && releaseLockAfter(servers.lock, pulumi.all([updated, contentsSynced]));
+  // test/program/lock.test.ts fails if this leaves out a step.
+  const finished = pulumi.all([updated, contentsSynced, access?.grants.tasks]);
+  const released = servers.lock && releaseLockAfter(servers.lock, finished);
 
   const { outputs } = servers;
   warnBeforeExpiry(outputs.expiry, settings.certificates.warnDays);

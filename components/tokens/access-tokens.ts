@@ -14,7 +14,7 @@ import { encodeSecretData } from "../kubernetes/cluster/objects";
 import { Grants, GrantsArgs, TokenRoute } from "./grants";
 import type { TokenHolder } from "./holders";
 
-export interface AccessTokensArgs extends Pick<GrantsArgs, "deployed" | "skipsCheck"> {
+export interface AccessTokensArgs extends Pick<GrantsArgs, "deployed" | "skipsCheck" | "formatRotation"> {
   readonly holders: readonly TokenHolder[];
   readonly stackName: pulumi.Input<StackName>;
   /** Protects the resource that revokes tokens, so that it cannot be deleted while tokens are still in use. */
@@ -45,7 +45,7 @@ export class AccessTokens extends pulumi.ComponentResource {
   /** Declared only once the state has been read, if that has it. */
   readonly unusedAccount: Promise<ServiceAccount | undefined> | undefined;
 
-  private readonly grants: Grants;
+  readonly grants: Grants;
 
   constructor(
     private readonly name: string,
@@ -78,10 +78,11 @@ export class AccessTokens extends pulumi.ComponentResource {
       route: typeof args.route === "function" ? args.route(this) : args.route,
       owner: pulumi.output(stackName).apply(getGrantOwner),
       objects: pulumi.secret(objects),
-      keep: holders.find(({ keepsReplaced }) => keepsReplaced)?.name,
+      keep: holders.filter(({ keepsReplaced }) => keepsReplaced).map((holder) => holder.name),
       published,
       deployed,
       skipsCheck,
+      formatRotation: args.formatRotation,
     };
     this.grants = new Grants(`${name}-grants`, grantsArgs, { parent: this, protect });
     this.applied = this.grants.applied;
@@ -90,16 +91,18 @@ export class AccessTokens extends pulumi.ComponentResource {
     for (const { holder, currentToken } of issued) {
       const secretOpts = { parent: this, dependsOn: this.applied, provider: cluster?.getDataUpdater() };
       this.secrets[holder.name] = this.applied.apply(() => currentToken);
-      this.tokens[holder.name] = createTokenSecret(`${name}-${holder.name}`, holder, currentToken, secretOpts);
+      const stored = createTokenSecret(`${name}-${holder.name}`, holder, currentToken, secretOpts);
+      this.tokens[holder.name] = stored;
+      if (holder.reloadSeconds !== undefined) this.grants.revokeAfter(holder.name, stored, holder.reloadSeconds);
     }
   }
 
   /**
-   * Revokes the previous token of the holder with `keepsReplaced`, once `user` has the new one. Until then, both are valid.
+   * Revokes the previous token of a holder with `keepsReplaced`, once `user` has the new one. Until then, both are valid.
    * @param revision changes whenever `user` gets another token
    */
-  revokeReplacedToken(user: pulumi.Resource, revision: pulumi.Input<string>): void {
-    this.grants.revokeKeptTokens(user, revision, this);
+  revokeReplacedToken(holder: string, user: pulumi.CustomResource, revision: pulumi.Input<string>): void {
+    this.grants.revokeOnChange(holder, user, revision, this);
   }
 
   /** The service account of a pod through which the objects are applied. */

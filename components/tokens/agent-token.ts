@@ -53,6 +53,7 @@ export function createAgentToken(
       deployed: context.deployed,
       // Every update would need a Job.
       skipsCheck: true,
+      formatRotation: () => "increment consul:tokens.agentGeneration",
       protect: false,
       // No agent can forward a request before it has this token.
       route: (parent) =>

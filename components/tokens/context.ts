@@ -36,6 +36,8 @@ export interface TokenServers {
   readonly outputs: ServerApi & AgentToken;
   /** The resources that must exist before anything sends a request to the servers. */
   readonly created: pulumi.Output<pulumi.Resource[]>;
+  /** Resolves when they are healthy. */
+  readonly ready: pulumi.Output<unknown>;
   /** Creates a client with the management token. Undefined for the servers of `npm start`. */
   readonly connect?: Connect | undefined;
 }

@@ -1,9 +1,10 @@
 import * as pulumi from "@pulumi/pulumi";
 import { RandomUuid7 } from "@pulumi/random/randomUuid7";
+import { setTimeout as sleep } from "timers/promises";
 import { AclObject, deriveAccessorId } from "../../lib/consul/acl/objects";
 import { shortDigest } from "../../lib/consul/config/secrets";
 import type { ClusterState } from "../../lib/state/cluster-state";
-import { listUnappliedHolders } from "../../lib/tokens/applied";
+import { readAppliedTokens } from "../../lib/tokens/applied";
 import type { ServerIdentity } from "../../lib/tokens/stack-ids";
 import type { SyncArgs } from "../../lib/tokens/sync";
 import type { ConsulRoute } from "../../lib/transport/consul-client";
@@ -11,6 +12,7 @@ import { runStep } from "../../lib/update/run";
 import { steps } from "../../lib/update/steps";
 import { formatNames } from "../../lib/util/names";
 import { createHook, createLog, runAfter, skipInRefresh } from "../lifecycle";
+import { failUpdateOnRejection } from "../pulumi/rejections";
 import { getOperation, getRun } from "../pulumi/run";
 import { resolveIfKnown, resolveOutput, unknownUnlessCreated } from "../pulumi/resolve-output";
 import { isSelected, isSelective } from "../pulumi/selection";
@@ -27,6 +29,8 @@ export interface TokenRoute {
   readonly tokenDigest: pulumi.Input<string>;
   /** What the route needs. */
   readonly dependsOn?: pulumi.Input<pulumi.Resource[]>;
+  /** Resolves when the servers are healthy, if the route does not wait for that. */
+  readonly ready?: pulumi.Output<unknown>;
 }
 
 /** A token that its holder gets once Consul has it. */
@@ -38,18 +42,24 @@ interface PublishedToken {
   readonly publisher?: pulumi.Output<string> | undefined;
 }
 
-export interface GrantsArgs {
+export interface GrantsArgs extends Pick<SyncArgs, "formatRotation"> {
   readonly route: TokenRoute;
   /** The owner label in the descriptions of the objects. */
   readonly owner: pulumi.Output<string>;
   /** Secret. */
   readonly objects: pulumi.Output<AclObject[]>;
-  /** A holder whose previous tokens stay valid until `revokeKeptTokens`. */
-  readonly keep?: string | undefined;
+  /** The holders whose previous tokens stay valid until `revokeOnChange` or `revokeAfter`. */
+  readonly keep: readonly string[];
   readonly published: readonly PublishedToken[];
   readonly deployed: Promise<ClusterState | undefined>;
   /** Unless this is set, an update without changes checks that Consul still has the objects. */
   readonly skipsCheck?: boolean | undefined;
+}
+
+interface Progress {
+  hasSynced: boolean;
+  /** The holders of `keep` that have a previous token. Undefined until this update has listed the tokens. */
+  kept?: readonly string[];
 }
 
 /**
@@ -62,19 +72,19 @@ export class Grants extends pulumi.ComponentResource {
    * state, so that deleting this component from the state takes no Secret with it.
    */
   readonly applied: pulumi.Output<pulumi.Resource[]>;
-  private readonly name: string;
-  private readonly revokeKept: () => Promise<void>;
+  /** Each resolves when a part of the work on Consul is done. */
+  readonly tasks: pulumi.Output<unknown>[] = [];
+  private readonly progress: Progress;
 
-  constructor(name: string, args: GrantsArgs, opts: pulumi.ComponentResourceOptions) {
+  constructor(
+    private readonly name: string,
+    private readonly args: GrantsArgs,
+    opts: pulumi.ComponentResourceOptions,
+  ) {
     const run = getRun();
-    // Unless this update applies the objects, an earlier one may have kept a token.
-    let mayHaveKept = true;
-    let hasSynced = false;
+    const progress: Progress = { hasSynced: false };
 
-    const hooks = createSyncHooks(name, async () => {
-      mayHaveKept = await sync(name, args);
-      hasSynced = true;
-    });
+    const hooks = createSyncHooks(name, () => sync(name, args, progress));
     const grants = pulumi.unsecret(args.objects.apply((objects) => objects.map(omitSecrets)));
     const { identity, tokenDigest } = args.route;
     const attempt = createAttemptId(name, grants, opts.parent);
@@ -83,26 +93,58 @@ export class Grants extends pulumi.ComponentResource {
     super("consul:index:Grants", name, markDestroy(inputs), skipInRefresh(name, allOpts));
     this.registerOutputs();
 
-    this.name = name;
-    this.revokeKept = async () => {
-      if (mayHaveKept) await sync(name, { ...args, keep: undefined });
-    };
-    const checked = runAfter(this.urn, async () => hasSynced || checkWithoutHook(name, args));
+    this.progress = progress;
+    const checked = runAfter(this.urn, async () => progress.hasSynced || checkWithoutHook(name, args, progress));
     this.applied = checked.apply((): pulumi.Resource[] => {
       // With `--continue-on-error`, the URN resolves even if the hook has failed.
       if (run.failure) throw run.failure;
       return [];
     });
+    this.tasks.push(checked);
   }
 
   /**
-   * Revokes the previous tokens of the holder in `keep`, once `user` has the current one.
+   * Revokes the previous tokens of a holder in `keep`, once `user` has the current one.
    * @param revision changes whenever `user` gets another token
    */
-  revokeKeptTokens(user: pulumi.Resource, revision: pulumi.Input<string>, parent: pulumi.Resource): void {
+  revokeOnChange(
+    holder: string,
+    user: pulumi.CustomResource,
+    revision: pulumi.Input<string>,
+    parent: pulumi.Resource,
+  ): void {
     const name = `${this.name}-revoke`;
-    const opts = { parent, dependsOn: user, hooks: createSyncHooks(name, this.revokeKept) };
-    new pulumi.ComponentResource("consul:index:Revocation", name, markDestroy({ revision }), skipInRefresh(name, opts));
+    const opts = { parent, dependsOn: user, hooks: createSyncHooks(name, () => this.revoke(holder)) };
+    const { urn } = new pulumi.ComponentResource(
+      "consul:index:Revocation",
+      name,
+      markDestroy({ revision }),
+      skipInRefresh(name, opts),
+    );
+
+    // A restore can bring back a previous token, although the revision has not changed.
+    this.revokeAfter(holder, unknownUnlessCreated(user, urn), 0);
+  }
+
+  /** Revokes the previous tokens of a holder in `keep`, some time after `delivered` has resolved. */
+  revokeAfter(holder: string, delivered: pulumi.Output<unknown>, delaySeconds: number): void {
+    const revoked = runAfter(pulumi.all([this.applied, delivered]), async () => {
+      // Such an update may have left out whatever delivers the current token.
+      if (isSelective(getRun().cli) || !this.progress.kept?.includes(holder)) return;
+
+      createLog().progress(`${holder}: waiting ${delaySeconds} s before its old token is revoked`);
+      await sleep(delaySeconds * 1000, undefined, { signal: getRun().signal });
+      await this.revoke(holder);
+    });
+    failUpdateOnRejection(revoked);
+    this.tasks.push(revoked);
+  }
+
+  private async revoke(holder: string): Promise<void> {
+    if (this.progress.kept?.includes(holder) === false) return;
+
+    const keep = this.args.keep.filter((other) => other !== holder);
+    await sync(this.name, { ...this.args, keep }, this.progress);
   }
 }
 
@@ -130,18 +172,14 @@ function markDestroy(inputs: pulumi.Inputs): pulumi.Inputs {
   return getOperation() === "destroy" ? { ...inputs, isApplied: false } : inputs;
 }
 
-/** @returns whether a previous token of `keep` is still valid */
-async function sync(name: string, args: GrantsArgs): Promise<boolean> {
-  const resolved = await resolveArgs(args);
-  if (resolved === undefined) return false;
-
-  let hasKept = false;
-  await runStep({ log: createLog() }, steps.syncGrants, name, { ...resolved, onKept: () => (hasKept = true) });
-  return hasKept;
+async function sync(name: string, args: GrantsArgs, progress: Progress): Promise<void> {
+  const resolved = await resolveArgs(name, args, progress);
+  if (resolved) await runStep({ log: createLog() }, steps.syncGrants, name, resolved);
+  progress.hasSynced = true;
 }
 
 /** Pulumi has not called the hook: either the objects are unchanged, or `--target` or `--exclude` has left them out. */
-async function checkWithoutHook(name: string, args: GrantsArgs): Promise<void> {
+async function checkWithoutHook(name: string, args: GrantsArgs, progress: Progress): Promise<void> {
   const state = await args.deployed;
   if (state === undefined) return;
   if (isSelective(getRun().cli)) return rejectUnappliedTokens(name, args.published, state);
@@ -149,7 +187,7 @@ async function checkWithoutHook(name: string, args: GrantsArgs): Promise<void> {
   // With `--continue-on-error`, the objects are unknown if one of their resources has failed.
   if (args.skipsCheck || (await resolveIfKnown(args.objects)) === undefined) return;
 
-  const resolved = await resolveArgs(args);
+  const resolved = await resolveArgs(name, args, progress);
   if (resolved) await runStep({ log: createLog() }, steps.restoreGrants, name, resolved);
 }
 
@@ -158,14 +196,14 @@ async function rejectUnappliedTokens(
   published: readonly PublishedToken[],
   state: ClusterState,
 ): Promise<void> {
-  const accessorIds = new Map<string, string>();
+  const applied = readAppliedTokens(state, name);
+  const holders: string[] = [];
   for (const { holder, token, publisher } of published) {
     const secretId = await resolveIfKnown(token);
     const isPublished = publisher === undefined || isSelected(getRun().cli, await resolveOutput(publisher));
-    if (secretId !== undefined && isPublished) accessorIds.set(holder, deriveAccessorId(secretId));
+    if (secretId !== undefined && isPublished && applied?.has(deriveAccessorId(secretId)) === false)
+      holders.push(holder);
   }
-
-  const holders = listUnappliedHolders(state, name, accessorIds);
   if (holders.length === 0) return;
 
   throw new Error(
@@ -175,16 +213,22 @@ async function rejectUnappliedTokens(
 }
 
 /** Undefined if there is no route. */
-async function resolveArgs({
-  route: { open, waitMinutes },
-  owner,
-  objects,
-  keep,
-}: GrantsArgs): Promise<SyncArgs | undefined> {
+async function resolveArgs(name: string, args: GrantsArgs, progress: Progress): Promise<SyncArgs | undefined> {
+  const { open, waitMinutes, ready } = args.route;
   const route = await open();
-  return (
-    route && { route, waitMinutes, owner: await resolveOutput(owner), objects: await resolveOutput(objects), keep }
-  );
+  if (route === undefined) return undefined;
+
+  const state = await args.deployed;
+  return {
+    ...args,
+    route,
+    waitMinutes,
+    owner: await resolveOutput(args.owner),
+    objects: await resolveOutput(args.objects),
+    applied: state && readAppliedTokens(state, name),
+    waitForServers: ready && (() => resolveIfKnown(ready)),
+    onPlan: ({ kept }) => (progress.kept = kept),
+  };
 }
 
 /** A token's accessor ID changes with its secret. An auth method needs a digest for that. */

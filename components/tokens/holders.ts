@@ -3,6 +3,7 @@ import { buildAppRules, listAppServices, metricsRules, snapshotRules } from "../
 import { controllerName } from "../../lib/controller/files";
 import { buildControllerRules } from "../../lib/controller/rules";
 import { getAppSecretName } from "../../lib/state/resource-names";
+import { formatCommand } from "../../lib/util/hints";
 import type { Settings } from "../../settings";
 import { revokesPreviousToken } from "../../settings/blocks/apps";
 import { listFollowedNamespaces } from "../../settings/blocks/controller";
@@ -21,8 +22,10 @@ export interface TokenHolder {
   readonly revokeOld: boolean;
   /** Secret. The token is replaced whenever this value changes. */
   readonly rotatesWith?: pulumi.Output<string | undefined>;
-  /** Whether a token that `rotatesWith` has replaced stays valid until `revokeReplacedToken`. */
+  /** Whether a token that `rotatesWith` has replaced stays valid, for `reloadSeconds` or until `revokeReplacedToken`. */
   readonly keepsReplaced?: boolean;
+  /** How long the holder may take to use the token once its Secret has changed. */
+  readonly reloadSeconds?: number;
 }
 
 type App = NonNullable<Settings["apps"]>[number];
@@ -33,6 +36,20 @@ export const metricsTokenName = "consul-metrics";
 export function listTokenHolders({ settings, cluster }: TokenContext, agentToken: AgentToken): TokenHolder[] {
   const apps = (settings.apps ?? []).map(buildAppTokenHolder);
   return cluster ? [...apps, ...listAddOnTokenHolders(cluster, agentToken)] : apps;
+}
+
+/** Says how to replace a holder's token. @param stack as the user's commands name it */
+export function formatRotation(
+  { apps = [], servers }: Pick<Settings, "apps" | "servers">,
+  stack: string,
+  holder: string,
+): string {
+  const rotate = (credential: string): string => `run \`${formatCommand("rotate", `${credential} --stack ${stack}`)}\``;
+
+  if (apps.some(({ name }) => name === holder)) return rotate(`app-token ${holder}`);
+  if (holder === snapshotTokenName) return rotate("management-token");
+  if (servers?.platform !== "existing") return rotate("agent-token");
+  return "increment consul:tokens.agentGeneration, and replace consul:servers.agentToken if that is set";
 }
 
 export function buildAppTokenHolder(app: App): TokenHolder {
@@ -68,7 +85,8 @@ function listAddOnTokenHolders(
     const rotatesWith = pulumi
       .all([agentTokenGeneration, agentToken])
       .apply(([generation, token]) => (generation === 1 ? undefined : token));
-    holders.push({ ...holder, rotatesWith });
+    // The Prometheus Operator copies the token to another Secret, which the kubelet delivers with a delay.
+    holders.push({ ...holder, rotatesWith, keepsReplaced: true, reloadSeconds: 180 });
   }
 
   const followed = listFollowedNamespaces(settings);

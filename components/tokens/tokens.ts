@@ -4,6 +4,7 @@
 //   agents on existing servers.
 // - access-tokens.ts: generates the tokens, and publishes them once Consul has them.
 // - grants.ts: the resource whose hook writes them to Consul, and revokes the stack's other ones (lib/tokens/).
+//   A token that someone has deleted stays deleted (lib/tokens/record.ts).
 // - routes.ts: how that hook reaches the servers.
 // - owner.ts: the ID by which the stack recognizes its ACL objects.
 //
@@ -12,13 +13,13 @@
 import * as pulumi from "@pulumi/pulumi";
 import { getAccessName } from "../../lib/state/resource-names";
 import type { Settings } from "../../settings";
-import { canForwardAcl } from "../../settings/api-access";
-import { connectsThroughAgents } from "../../settings/blocks/servers";
+import { selectTokenRoute } from "../../settings/api-access";
 import { resolveIfKnown } from "../pulumi/resolve-output";
+import { getStackReference } from "../pulumi/stack-reference";
 import { AccessTokens, AccessTokensArgs } from "./access-tokens";
 import { hasOwnAgentToken } from "./agent-token";
 import type { TokenAgents, TokenContext, TokenServers } from "./context";
-import { listTokenHolders } from "./holders";
+import { formatRotation, listTokenHolders } from "./holders";
 import { createLoginConfigMaps, createLogins } from "./logins";
 import { recordAppsOwner, sharesServers } from "./owner";
 import { routeThroughAgents, routeThroughJob, routeThroughServers } from "./routes";
@@ -49,6 +50,7 @@ export function createTokens(
     route,
     extraObjects: cluster ? createLogins(cluster, stackName, servers.outputs.agentTokenGeneration) : [],
     deployed,
+    formatRotation: (holder: string) => formatRotation(settings, getStackReference(), holder),
     protect: settings.protect && holders.length > 0,
   };
   // Tokens need only a leader, not a fully healthy cluster, so a leaked token can be revoked while a server is down.
@@ -72,8 +74,10 @@ function selectRoute(
   const { daemonSet, ready } = agents;
   if (connect === undefined) return undefined;
 
-  if (!cluster || !connectsThroughAgents(settings)) return routeThroughServers(context, outputs, connect);
-  if (daemonSet && canForwardAcl(settings)) return routeThroughAgents(context, outputs, connect, { daemonSet, ready });
+  const route = selectTokenRoute(settings);
+  if (!cluster || route === "servers")
+    return { ...routeThroughServers(context, outputs, connect), ready: servers.ready };
+  if (daemonSet && route === "agents") return routeThroughAgents(context, outputs, connect, { daemonSet, ready });
   return (access) => routeThroughJob(context, cluster, outputs, access.createAccount(cluster));
 }
 

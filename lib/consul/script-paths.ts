@@ -46,6 +46,7 @@ export const scriptPaths = [
   "host/vm-agent/agent.sh",
   "host/vm-agent/identity.sh",
   "peering/has-key.sh",
+  "remote/consul/acl-drift.sh",
   "remote/consul/autopilot.sh",
   "remote/consul/force-leave.sh",
   "remote/consul/keyring.sh",

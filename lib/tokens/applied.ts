@@ -12,23 +12,13 @@ export function hasAppliedTo(state: ClusterState | undefined, servers: ServerIde
   return applied !== undefined && isDeepStrictEqual(applied, servers);
 }
 
-/**
- * @param accessorIds by holder
- * @returns the holders whose token the named Grants resource has not applied. None if the state does not tell
- */
-export function listUnappliedHolders(
-  state: ClusterState,
-  grantsName: string,
-  accessorIds: ReadonlyMap<string, string>,
-): string[] {
+/** The accessor IDs that the named Grants resource has applied. Undefined if the state does not tell. */
+export function readAppliedTokens(state: ClusterState, grantsName: string): Set<string | undefined> | undefined {
   const isForAgents = grantsName.startsWith(getAgentsAccessName(state.name));
   const own = isForAgents ? { ...state, resources: state.agentsAccess ?? [] } : state;
   const stored = listStored(own, "Grants").find((resource) => getName(resource) === grantsName);
   // Releases up to 0.10.0 applied tokens with a Job, which does not record them.
   const isNew = stored === undefined && listStored(own, "Job").length === 0;
   const applied = isNew ? [] : stored?.inputs?.grants;
-  if (!Array.isArray(applied)) return [];
-
-  const known = new Set((applied as AclListEntry[]).map(({ AccessorID }) => AccessorID));
-  return [...accessorIds].filter(([, id]) => !known.has(id)).map(([holder]) => holder);
+  return Array.isArray(applied) ? new Set((applied as AclListEntry[]).map(({ AccessorID }) => AccessorID)) : undefined;
 }

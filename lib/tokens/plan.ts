@@ -3,7 +3,9 @@
 import { isDeepStrictEqual } from "util";
 import type { Request } from "../consul/api/client";
 import type { AclObject } from "../consul/acl/objects";
-import { AclKind, AclListEntry, getOwner } from "../consul/acl/ownership";
+import { AclKind, AclListEntry, getOwner, getSubject } from "../consul/acl/ownership";
+import { shortDigest } from "../consul/config/secrets";
+import { planRecord, RecordPlan } from "./record";
 
 export type AclLists = Readonly<Record<"tokens" | "policies" | "methods" | "rules", readonly AclListEntry[]>>;
 
@@ -15,10 +17,23 @@ export interface GrantsPlan {
   readonly loginPolicyIds: readonly string[];
   /** The remaining deletions, and then the writes. */
   readonly changes: readonly Request[];
-  /** Whether the holder to keep has an undeclared token. */
-  readonly hasKept: boolean;
-  /** Whether Consul lacks a declared object. */
-  readonly hasMissing: boolean;
+  /** Undefined if the owner has no tokens. */
+  readonly record: RecordPlan | undefined;
+  /** The holders to keep that have an undeclared token. */
+  readonly kept: readonly string[];
+  /** The holders whose current token someone has deleted. */
+  readonly deleted: readonly string[];
+  /** The policies that may have been changed since the last sync. */
+  readonly editedPolicies: readonly AclListEntry[];
+  /** Whether Consul lacks a declared object, has one to revoke, or has those of an earlier sync. */
+  readonly differs: boolean;
+}
+
+export interface PlanOptions {
+  /** The holders whose undeclared tokens stay valid. */
+  readonly keep?: readonly string[] | undefined;
+  /** The accessor IDs that the last update has applied. Undefined if they are unknown. */
+  readonly applied?: ReadonlySet<string | undefined> | undefined;
 }
 
 interface ExistingObject {
@@ -36,15 +51,27 @@ const paths = { policy: "acl/policy", token: "acl/token", method: "acl/auth-meth
 /** The fields besides `Policies` that give a token permissions. */
 const otherLinks = ["Roles", "ServiceIdentities", "NodeIdentities", "TemplatedPolicies"];
 
-/** @param keep a holder whose undeclared tokens stay */
-export function planGrants(lists: AclLists, owner: string, objects: readonly AclObject[], keep?: string): GrantsPlan {
-  const existing = listExistingObjects(lists, owner);
+export function planGrants(
+  lists: AclLists,
+  owner: string,
+  declaredObjects: readonly AclObject[],
+  { keep = [], applied }: PlanOptions = {},
+): GrantsPlan {
+  const tokens = declaredObjects
+    .filter(({ file }) => file.startsWith("token."))
+    .map(({ content }) => JSON.parse(content) as AclListEntry);
+  const revision = shortDigest(JSON.stringify(declaredObjects));
+  const { record, isDeleted } = planRecord(lists, owner, tokens, revision, applied);
+  const deletedFiles = tokens.filter(isDeleted).map(({ AccessorID }) => `token.${AccessorID}.json`);
+  const objects = declaredObjects.filter(({ file }) => !deletedFiles.includes(file));
+
+  const existing = listExistingObjects(lists, owner).filter(({ entry }) => entry !== record?.current);
   // Consul lets binding rules repeat. All but one of them count as undeclared.
   const byFile = new Map(existing.map((object) => [object.file, object]));
   const declared = new Set(objects.map(({ file }) => byFile.get(file)));
 
   const undeclared = existing.filter((object) => object.isOwned && !declared.has(object));
-  const isKept = ({ kind, entry }: ExistingObject): boolean => kind === "token" && getSubject(entry) === keep;
+  const isKept = ({ kind, entry }: ExistingObject): boolean => kind === "token" && keep.includes(getSubject(entry));
   const listRevoked = (kind: AclKind) => undeclared.filter((object) => object.kind === kind && !isKept(object));
   const isLoginPolicy = ({ entry }: ExistingObject): boolean => entry.Name?.startsWith("login_") ?? false;
 
@@ -61,8 +88,20 @@ export function planGrants(lists: AclLists, owner: string, objects: readonly Acl
       .filter(isLoginPolicy)
       .map(({ id }) => id),
     changes: [...deletions.map(toDeletion), ...writes],
-    hasKept: undeclared.some(isKept),
-    hasMissing: declared.has(undefined),
+    record,
+    kept: undeclared.filter(isKept).map(({ entry }) => getSubject(entry)),
+    // A holder's current token comes first.
+    deleted: [...Map.groupBy(tokens, getSubject)].flatMap(([holder, [token]]) =>
+      token && isDeleted(token) ? holder : [],
+    ),
+    // A sync writes the record last.
+    editedPolicies: existing
+      .filter((object) => object.kind === "policy" && declared.has(object))
+      .flatMap(({ entry }) => ((entry.ModifyIndex ?? 0) > (record?.current?.ModifyIndex ?? 0) ? entry : [])),
+    differs:
+      declared.has(undefined) ||
+      !undeclared.every(isKept) ||
+      record?.current?.Description !== record?.after.Description,
   };
 }
 
@@ -79,10 +118,6 @@ function listExistingObjects({ tokens, policies, methods, rules }: AclLists, own
     // A binding rule has no name, so its description starts with one. Two stacks may use the same name.
     ...rules.map((entry) => describe("rule", entry, entry.ID, getSubject(entry))).filter(({ isOwned }) => isOwned),
   ];
-}
-
-function getSubject({ Description = "" }: AclListEntry): string {
-  return Description.replace(/,.*/s, "");
 }
 
 function toDeletion({ kind, id }: ExistingObject): Request {

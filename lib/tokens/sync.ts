@@ -1,10 +1,11 @@
 import type { AclObject } from "../consul/acl/objects";
 import type { AclListEntry } from "../consul/acl/ownership";
-import { ConsulError, isSuccess, parseResponse, Request, Response, Send } from "../consul/api/client";
+import { ConsulError, getAll, isSuccess, parseResponse, Request, Response, Send } from "../consul/api/client";
 import type { ConsulRoute } from "../transport/consul-client";
 import { NonRetryableError } from "../transport/transport";
 import { Pending, poll } from "../util/poll";
-import { AclLists, GrantsPlan, planGrants } from "./plan";
+import { describeAddedRules, Policy } from "./drift";
+import { AclLists, GrantsPlan, planGrants, PlanOptions } from "./plan";
 
 export interface SyncArgs extends SyncOptions {
   readonly route: ConsulRoute;
@@ -13,13 +14,16 @@ export interface SyncArgs extends SyncOptions {
   /** The owner label in the descriptions of the objects. */
   readonly owner: string;
   readonly objects: readonly AclObject[];
+  /** Says how to replace a holder's token, as in "run `…`". */
+  readonly formatRotation: (holder: string) => string;
+  /** Resolves when the update has brought up the servers. */
+  readonly waitForServers?: (() => Promise<unknown>) | undefined;
 }
 
-interface SyncOptions {
-  /** A holder whose undeclared tokens stay valid. */
-  readonly keep?: string | undefined;
-  /** Called if there is such a token. */
-  readonly onKept?: () => void;
+interface SyncOptions extends PlanOptions {
+  /** Called before each attempt changes anything. */
+  readonly onPlan?: (plan: GrantsPlan) => void;
+  readonly onWarnings?: (messages: readonly string[]) => void;
 }
 
 /** Errors that mean the request itself is invalid. Same as in acl.sh (docs/contributing/assumptions/consul.md, "ACLs and tokens"). */
@@ -31,19 +35,30 @@ const rateLimitPauseMs = 1_000;
 const maxFruitlessRounds = 10;
 
 /**
- * Creates or updates an owner's ACL objects, and deletes all others that carry the owner's label. A rejected request does
- * not stop the remaining ones.
+ * Creates or updates an owner's ACL objects, except for tokens that someone has deleted, and deletes all others that carry
+ * the owner's label. A rejected request does not stop the remaining ones.
  * @throws an error that lists the failed requests; a NonRetryableError if Consul rejected one as invalid
  */
 export async function syncGrants(
   sendOnce: Send,
   owner: string,
   objects: readonly AclObject[],
-  { keep, onKept }: SyncOptions = {},
+  options: SyncOptions = {},
 ): Promise<void> {
   const send = waitOutRateLimit(sendOnce);
-  const plan = planGrants(await listAclObjects(send), owner, objects, keep);
-  if (plan.hasKept) onKept?.();
+  const plan = planGrants(await listAclObjects(send), owner, objects, options);
+  options.onPlan?.(plan);
+
+  const editedPaths = plan.editedPolicies.map(({ ID }) => `acl/policy/${ID}`);
+  for (const policy of await getAll<Policy>(send, editedPaths)) {
+    const declared = objects.find(({ file }) => file === `policy.${policy?.Name}.json`);
+    const lines = declared ? ((JSON.parse(declared.content) as Policy).Rules ?? "").split("\n") : [];
+    if (policy) options.onWarnings?.(describeAddedRules(policy, (line) => lines.includes(line)));
+  }
+
+  const { record } = plan;
+  const isPrepared = record === undefined || record.current?.Description === record.before.Description;
+  const recordId = isPrepared ? record?.current?.ID : await writePolicy(send, record.current?.ID, record.before);
 
   const responses = await revokeLogins(send, plan);
   // A policy stays until its logins are revoked, because the next attempt finds them through it.
@@ -54,16 +69,26 @@ export async function syncGrants(
   const messages = responses
     .filter((response) => !isSuccess(response))
     .map((failure) => new ConsulError(failure).message);
-  if (messages.length === 0) return;
+  if (messages.length === 0) {
+    if (record) await writePolicy(send, recordId, record.after);
+    return;
+  }
 
   // An object "already" exists if a request was repeated after its response was lost.
   const isInvalid = messages.some((message) => invalidRequestPattern.test(message) && !message.includes("already"));
   throw isInvalid ? new NonRetryableError(formatFailures(messages)) : new Error(formatFailures(messages));
 }
 
-/** Whether Consul lacks one of an owner's ACL objects, as it does after a data loss. */
-export async function lacksGrants(send: Send, owner: string, objects: readonly AclObject[]): Promise<boolean> {
-  return planGrants(await listAclObjects(waitOutRateLimit(send)), owner, objects).hasMissing;
+/** Changes nothing. */
+export async function inspectGrants(send: Send, args: SyncArgs): Promise<GrantsPlan> {
+  return planGrants(await listAclObjects(waitOutRateLimit(send)), args.owner, args.objects, args);
+}
+
+/** @returns its ID */
+async function writePolicy(send: Send, id: string | undefined, policy: AclListEntry): Promise<string | undefined> {
+  const path = id === undefined ? "acl/policy" : `acl/policy/${id}`;
+  const responses = await send([{ method: "PUT", path, body: JSON.stringify(policy) }]);
+  return responses.map((response) => (parseResponse(response) as AclListEntry).ID)[0];
 }
 
 /** Repeats only the requests that a rate limit has rejected. Repeating all would never get beyond the limit's burst. */

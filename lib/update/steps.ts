@@ -6,7 +6,7 @@
 // Server pods, the local cluster and the commands each order their servers themselves. On ECS, `createServersInOrder`
 // registers one instance at a time, and Pulumi calls its hooks, so a driver for all four would be a second scheduler.
 
-import { applyServerAcl, hasLostGrants, restoreGrants, syncGrantsWithRetry } from "./changes/acl";
+import { applyServerAcl, hasGrantsDrifted, restoreGrants, syncGrantsWithRetry } from "./changes/acl";
 import { reloadAgents, rollOutPods, validateAgentPod } from "./changes/agents";
 import { hasExpiringCertificates, renewCertificates } from "./changes/certificates";
 import { installGossipKeys, mayHaveOldCredentials, removeOldCredentials } from "./changes/credentials";
@@ -165,10 +165,10 @@ export const steps = {
     apply: syncGrantsWithRetry,
   }),
   restoreGrants: defineStep({
-    title: "Create application tokens again",
-    when: "Consul lacks a token or policy that has not changed, for example after a data loss",
+    title: "Apply application tokens again",
+    when: "Consul has lost a token or policy, or has a revoked one, for example after a restore",
     lock: "none",
-    check: hasLostGrants,
+    check: hasGrantsDrifted,
     apply: restoreGrants,
   }),
   validateAgentPod: defineStep({

@@ -1,13 +1,14 @@
-import { deepEqual, match, ok, rejects } from "assert/strict";
+import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import { getLocalServers } from "../../cli/local-cluster/contents";
-import { programDir } from "../../cli/project/paths";
+import { deriveAccessorId } from "../../lib/consul/acl/objects";
 import { useCleanups } from "../support/runner/cleanup";
 import { Project, requirePulumi } from "../support/engine/project";
 import { formatStackInit } from "../support/engine/vault";
 import { eventually } from "../support/harness/health";
 import { useCluster } from "../support/local/cluster";
+import { isTokenValid } from "../support/local/tokens";
 
 /** A program that issues tokens for applications outside Kubernetes, using the local servers. */
 const program = `
@@ -23,7 +24,7 @@ const holders = read("holders.json").map((holder: object) => ({ secretName: "", 
 const client = createLocalClient(read("servers.json"));
 // If the file "hang" exists, the last request is never sent.
 const send: typeof client.send = async (requests) => {
-  if (!existsSync("hang") || requests.at(-1)?.method !== "PUT") return client.send(requests);
+  if (!existsSync("hang") || requests.at(-1)?.path !== "acl/token") return client.send(requests);
   await client.send(requests.slice(0, -1));
   rmSync("hang");
   return new Promise(() => undefined);
@@ -36,7 +37,7 @@ const route = {
 };
 const deployed = readClusterState("consul", undefined);
 const stackName = { project: "consul", stack: "tokens" };
-const access = new AccessTokens("consul-access", { holders, stackName, route, deployed, protect: true });
+const access = new AccessTokens("consul-access", { holders, stackName, route, deployed, protect: true, formatRotation: String });
 // Depends on the tokens, as an application's KV contents do.
 new pulumi.ComponentResource("test:index:Contents", "contents", {}, { dependsOn: access });
 export const tokens = pulumi.secret(access.secrets);
@@ -85,35 +86,16 @@ describe("ACL tokens for applications outside Kubernetes", function () {
     await project.expectSuccess(`${project.up} --expect-no-changes`);
   });
 
-  it("are recreated by the steps in docs/runbooks/restore-snapshot.md after restoring an older snapshot", async () => {
-    const management = cluster.api("server-1");
-    const tokens = await management.get<{ AccessorID: string; Description: string }[]>("acl/tokens");
-    for (const { AccessorID, Description } of tokens) {
-      if (Description.includes("billing")) await management.delete(`acl/token/${AccessorID}`);
-    }
-    await cluster.waitFor("the token is still accepted", () => rejects(register(token), /403/));
-
-    const urns = await project.expectSuccess("pulumi stack --show-urns -s tokens");
-    const [urn = ""] = /urn:\S+::consul-access-grants(?![\w-])/.exec(urns) ?? [];
-    const command = /pulumi state delete .*'URN'/.exec(
-      readFileSync(join(programDir, "docs/runbooks/restore-snapshot.md"), "utf8"),
-    );
-    ok(command, "the runbook has no `pulumi state delete` command");
-    await project.expectSuccess(`${command[0].replace("-s prod", "-s tokens").replace("URN", () => urn)} --yes`);
-    await project.expectSuccess(project.up);
-    await cluster.waitFor("the token is not accepted", () => register(token));
-  });
-
   it("return with the next update after Consul has lost them, although no setting has changed", async () => {
     const management = cluster.api("server-1");
     for (const [list, kind] of Object.entries({ tokens: "token", policies: "policy" })) {
       const objects = await management.get<{ ID?: string; AccessorID?: string; Description: string }[]>(`acl/${list}`);
-      const owned = objects.filter(({ Description }) => Description.includes("billing"));
+      const owned = objects.filter(({ Description }) => Description.includes(":apps:"));
       for (const { ID, AccessorID } of owned) await management.delete(`acl/${kind}/${AccessorID ?? ID}`);
     }
     await cluster.waitFor("the token is still accepted", () => rejects(register(token), /403/));
 
-    match(await project.expectSuccess(project.up), /Consul lacked some of the stack's tokens/);
+    match(await project.expectSuccess(project.up), /differed from the stack's/);
     await cluster.waitFor("the token is not accepted", () => register(token));
   });
 
@@ -176,6 +158,17 @@ describe("ACL tokens for applications outside Kubernetes", function () {
     const tokens = await readTokens();
     deepEqual(Object.keys(tokens).sort(), ["billing", "first", "second"]);
     for (const each of Object.values(tokens)) await cluster.waitFor("a token is not accepted", () => register(each));
+  });
+
+  it("stay deleted, whatever else the update changes", async () => {
+    const { first = "" } = await readTokens();
+    await cluster.api("server-1").delete(`acl/token/${deriveAccessorId(first)}`);
+
+    match(await project.expectSuccess(project.up), /warning: someone has deleted the token of first/);
+    setHolders(billing, { ...billing, name: "first" });
+    match(await project.expectSuccess(project.up), /warning: someone has deleted the token of first/);
+
+    equal(await isTokenValid(cluster, first), false);
   });
 
   it("are revoked when their application is removed", async () => {

@@ -1,4 +1,4 @@
-import { deepEqual, equal, ok, rejects } from "assert/strict";
+import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { rmSync, writeFileSync } from "fs";
 import { join } from "path";
 import { createLocalClient, createLocalTransport, getLocalServers } from "../../cli/local-cluster/contents";
@@ -6,7 +6,14 @@ import { revokePreviousTokens } from "../../lib/consul/acl/management-token";
 import { applyAclObjects, Command, findStaleCredentials } from "../../lib/consul/commands";
 import { syncGrants } from "../../lib/tokens/sync";
 import { aclOwners, anonymousAccessor, buildServerAclObjects, deriveAccessorId } from "../../lib/consul/acl/objects";
-import { buildAppRules, buildGrantObjects, getGrantOwner, Grant, StackName } from "../../lib/consul/acl/applications";
+import {
+  buildAppRules,
+  buildGrantObjects,
+  getAppPolicyName,
+  getGrantOwner,
+  Grant,
+  StackName,
+} from "../../lib/consul/acl/applications";
 import { buildLoginObjects, getAuthMethodName } from "../../lib/consul/acl/logins";
 import type { Send } from "../../lib/consul/api/client";
 import { sendHttp } from "../../lib/consul/api/http";
@@ -14,6 +21,7 @@ import { cloudAssistantLimits } from "../../lib/transport/encrypted-exchange";
 import { NonRetryableError, runOnAnyHost } from "../../lib/transport/transport";
 import { runStep } from "../../lib/update/run";
 import { steps } from "../../lib/update/steps";
+import type { ServersUpdate } from "../../lib/update/update";
 import { useCluster } from "../support/local/cluster";
 import { isTokenValid, reviewerJwt } from "../support/local/tokens";
 
@@ -147,7 +155,11 @@ describe("the ACL objects of a stack, on a real server", function () {
     try {
       const objects = buildGrantObjects(prod, [...others, buildGrant("orders", 2)]);
       const args = { route: { connect: () => Promise.resolve(throughAgent) }, owner: getGrantOwner(prod), objects };
-      await runStep({ log: silentLog }, steps.syncGrants, "grants", { ...args, waitMinutes: 0.5 });
+      await runStep({ log: silentLog }, steps.syncGrants, "grants", {
+        ...args,
+        waitMinutes: 0.5,
+        formatRotation: String,
+      });
     } finally {
       rmSync(file);
       await cluster.waitFor("the agent has not reloaded", () => agent.put("agent/reload"));
@@ -155,6 +167,116 @@ describe("the ACL objects of a stack, on a real server", function () {
 
     deepEqual(await filterExisting(1, 2), [2]);
     ok(limited > 0, "the limit was not reached");
+  });
+
+  describe("in an update without changes", () => {
+    let warnings: string[];
+    const log = { ...silentLog, warn: (message: string) => void warnings.push(message) };
+    const orders = buildGrant("orders", 30);
+    const listValid = async (...numbers: number[]) => {
+      const valid = await Promise.all(numbers.map((number) => isTokenValid(cluster, uuid(number))));
+      return numbers.filter((_, i) => valid[i]);
+    };
+
+    function update(grants: readonly Grant[], step = steps.restoreGrants): Promise<boolean> {
+      warnings = [];
+      return runStep({ log }, step, "grants", {
+        route: { connect: () => Promise.resolve(send) },
+        waitMinutes: 0.5,
+        owner: getGrantOwner(prod),
+        objects: buildGrantObjects(prod, grants),
+        formatRotation: (holder) => `rotate ${holder}`,
+      });
+    }
+
+    async function snapshot(method: "GET" | "PUT", body?: ArrayBuffer): Promise<ArrayBuffer> {
+      const headers = { "X-Consul-Token": cluster.managementToken };
+      const response = await fetch(`${cluster.api("server-1").address}/v1/snapshot`, {
+        method,
+        headers,
+        body: body ?? null,
+      });
+      ok(response.ok);
+      return response.arrayBuffer();
+    }
+
+    async function addRule(name: string, rule: string): Promise<void> {
+      const policy = await cluster.api("server-1").get<{ ID: string; Rules: string }>(`acl/policy/name/${name}`);
+      await cluster.api("server-1").put(`acl/policy/${policy.ID}`, { ...policy, Rules: `${policy.Rules}${rule}` });
+    }
+
+    beforeEach(() => sync([]));
+
+    it("stay deleted, as they do in one with changes, until a rotation", async () => {
+      await sync([orders]);
+      await cluster.api("server-1").delete(`acl/token/${deriveAccessorId(uuid(30))}`);
+
+      await update([orders]);
+      deepEqual(await listValid(30), []);
+      match(warnings.join(), /deleted the token of orders.* rotate orders$/);
+
+      await update([orders, buildGrant("billing", 32)], steps.syncGrants);
+      deepEqual(await listValid(30, 32), [32]);
+      match(warnings.join(), /deleted the token of orders/);
+
+      await update([buildGrant("orders", 31, 30)], steps.syncGrants);
+      deepEqual({ valid: await listValid(30, 31), warnings }, { valid: [31], warnings: [] });
+    });
+
+    it("return after the restore of a snapshot from before their rotation", async () => {
+      await sync([orders]);
+      const saved = await snapshot("GET");
+      await sync([buildGrant("orders", 31, 30)]);
+      await snapshot("PUT", saved);
+
+      await update([buildGrant("orders", 31, 30)]);
+
+      deepEqual({ valid: await listValid(30, 31), warnings }, { valid: [30, 31], warnings: [] });
+    });
+
+    it("are revoked again after the restore of a snapshot from before their revocation", async () => {
+      await sync([buildGrant("orders", 31, 30)]);
+      const saved = await snapshot("GET");
+      await sync([buildGrant("orders", 31)]);
+      await snapshot("PUT", saved);
+
+      await update([buildGrant("orders", 31)]);
+
+      deepEqual(await listValid(30, 31), [31]);
+    });
+
+    it("keep a rule that someone has added, which an update with changes names", async () => {
+      await sync([orders]);
+      await addRule(getAppPolicyName(prod, "orders"), 'key "hotfix" { policy = "read" }');
+      equal(await update([orders]), false);
+
+      await update([orders], steps.syncGrants);
+      match(warnings.join(), /_orders, and removes these rules from it: `key "hotfix" \{ policy = "read" \}`/);
+
+      await update([{ ...orders, rules: [] }], steps.syncGrants);
+      deepEqual(warnings, []);
+    });
+
+    it("lose a rule of `discovery`, and regain the agents' token, with a warning for each", async () => {
+      async function applyServerAcl(): Promise<void> {
+        warnings = [];
+        const gate = {
+          filterActiveHosts: (hosts: unknown[]) => hosts,
+          waitUntilUnblocked: (_: string, __: string, work: () => unknown) => work(),
+        };
+        const transport = createLocalTransport(getLocalServers(cluster));
+        const update = { log, gate, transport, settings: {} } as unknown as ServersUpdate;
+        await runStep(update, steps.applyServerAcl, cluster.acl);
+      }
+      await addRule("discovery", 'query_prefix "" { policy = "read" }');
+      await cluster.api("server-1").delete(`acl/token/${deriveAccessorId(cluster.agentToken)}`);
+
+      await applyServerAcl();
+      match(warnings.join(), /discovery, .* `query_prefix "" \{ policy = "read" \}`.* anonymous token,.* agent-token/);
+
+      await applyServerAcl();
+      deepEqual(warnings, []);
+    });
   });
 
   async function runOnServer(command: Command): Promise<string> {

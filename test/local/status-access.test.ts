@@ -2,7 +2,7 @@ import { deepEqual, equal, match, ok } from "assert/strict";
 import { createSign, generateKeyPairSync } from "crypto";
 import fc from "fast-check";
 import { createStatusCommand } from "../../cli/commands/status/command";
-import type { AccessAudit, TokenAccess } from "../../lib/tokens/access";
+import type { AccessAudit, TokenAccess } from "../../lib/tokens/audit";
 import { mapConcurrently } from "../../lib/util/collections";
 import { runCommand } from "../support/cli/run-command";
 import { Token, useSnapshotCluster } from "../support/local/snapshot-cluster";

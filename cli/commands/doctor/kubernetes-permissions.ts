@@ -1,7 +1,7 @@
 import { admissionGroup } from "../../../lib/apps/injection";
 import { mapConcurrently } from "../../../lib/util/collections";
 import { KubernetesApi } from "../../../lib/kubernetes/api";
-import { canForwardAcl } from "../../../settings/api-access";
+import { selectTokenRoute } from "../../../settings/api-access";
 import { connectsThroughAgents } from "../../../settings/blocks/servers";
 import { createsAgentToken } from "../../../settings/blocks/existing-servers";
 import { fail, Finding, ok } from "../../report/finding";
@@ -101,7 +101,8 @@ function listRoutePermissions(settings: KubernetesContext["settings"]): Permissi
 
   const hasTokens = canCreateTokens && (apps !== undefined || logins !== undefined || monitoring?.scrape === true);
   const hasContents = settings.contents !== undefined || (apps ?? []).some((app) => app.contents !== undefined);
-  const needsJob = (existing !== undefined && createsAgentToken(existing)) || (hasTokens && !canForwardAcl(settings));
+  const needsJob =
+    (existing !== undefined && createsAgentToken(existing)) || (hasTokens && selectTokenRoute(settings) === "job");
   if (!hasTokens && !hasContents && !needsJob) return [];
 
   const namespace = cluster?.namespace;

@@ -1,23 +1,12 @@
 // The management token can read the secret of every token, but a rotation replaces only those that the stack owns.
 
 import { anonymousAccessor, deriveAccessorId } from "../../../lib/consul/acl/objects";
+import { ListedToken, listPermissions } from "../../../lib/consul/acl/ownership";
 import { getAll } from "../../../lib/consul/api/client";
 import { formatDocsPath } from "../../../lib/util/hints";
 import { Deployment, reopenDeployment } from "../../deployment/deployment";
 import type { Plan } from "../../operation/steps";
 import type { DeployTargets } from "../../operation/targets";
-
-/** An entry of `GET acl/tokens`. */
-interface ListedToken {
-  readonly AccessorID: string;
-  readonly SecretID: string;
-  readonly Description: string;
-  readonly Policies?: readonly { readonly Name: string }[];
-  readonly Roles?: readonly { readonly Name: string }[];
-  readonly TemplatedPolicies?: readonly { readonly TemplateName: string }[];
-  readonly ServiceIdentities?: readonly { readonly ServiceName: string }[];
-  readonly NodeIdentities?: readonly { readonly NodeName: string }[];
-}
 
 const advice =
   "whoever had the management token may have copied these tokens, and one that may write ACLs can read the new " +
@@ -76,14 +65,4 @@ export function describeForeignTokens(tokens: readonly ListedToken[], ownIds: Re
     return [`the stack does not own the token ${token.AccessorID} (${details})`];
   });
   return lines.sort();
-}
-
-function listPermissions(token: ListedToken): string[] {
-  return [
-    ...(token.Policies ?? []).map(({ Name }) => `policy ${Name}`),
-    ...(token.Roles ?? []).map(({ Name }) => `role ${Name}`),
-    ...(token.TemplatedPolicies ?? []).map(({ TemplateName }) => `templated policy ${TemplateName}`),
-    ...(token.ServiceIdentities ?? []).map(({ ServiceName }) => `service identity ${ServiceName}`),
-    ...(token.NodeIdentities ?? []).map(({ NodeName }) => `node identity ${NodeName}`),
-  ];
 }

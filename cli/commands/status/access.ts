@@ -1,6 +1,6 @@
 // `status --access`: who may read or write a key, or the keys under a prefix.
 
-import { AccessAudit, auditAccess, PathAccess, TokenAccess } from "../../../lib/tokens/access";
+import { AccessAudit, auditAccess, PathAccess, TokenAccess } from "../../../lib/tokens/audit";
 import { escapeControlCharacters } from "../../../lib/util/escape";
 import { formatNames } from "../../../lib/util/names";
 import { Deployment, openServersDeployment } from "../../deployment/deployment";

@@ -2,8 +2,8 @@
 // tokens valid in Consul.
 
 import { parseState, State } from "../../../components/pulumi/decrypted-state";
-import { deriveStackId, parseOwner, StackName } from "../../../lib/consul/acl/applications";
-import { AclListEntry, getOwner } from "../../../lib/consul/acl/ownership";
+import { deriveStackId, getGrantOwner, parseOwner, StackName } from "../../../lib/consul/acl/applications";
+import { AclListEntry, getOwner, getTokenRecordName } from "../../../lib/consul/acl/ownership";
 import { parseResponse } from "../../../lib/consul/api/client";
 import { inServerShell } from "../../../lib/consul/hints";
 import { formatNames } from "../../../lib/util/names";
@@ -11,7 +11,7 @@ import { getName, hasKind, StoredResource } from "../../../lib/state/cluster-sta
 import { getOwnerRecordName } from "../../../lib/state/resource-names";
 import { listAppliedStackIds, listMovedStackIds, listRecordedStackIds } from "../../../lib/tokens/stack-ids";
 import { mapConcurrently } from "../../../lib/util/collections";
-import { formatDocsPath } from "../../../lib/util/hints";
+import { formatDocsPath, formatUpCommand } from "../../../lib/util/hints";
 import { getNameOfStack } from "../../../lib/util/stack-reference";
 import { parseUrn } from "../../../lib/util/urn";
 import type { Deployment } from "../../deployment/deployment";
@@ -162,7 +162,8 @@ function describeOrphans(missing: MissingOwner, all: readonly ListedObject[]): s
   const otherTokens = all.filter(({ kind, owner }) => kind === "token" && owner?.id !== id);
   const logins = otherTokens.filter((token) => objects.some((object) => comesFrom(token, object)));
 
-  const subjects = [...new Set(objects.flatMap(({ subject }) => subject ?? []))];
+  const recordName = getTokenRecordName(getGrantOwner(missing));
+  const subjects = [...new Set(objects.flatMap(({ subject, Name }) => (Name === recordName ? [] : (subject ?? []))))];
   const counts = Object.entries(lists).map(
     ([kind, plural]) => `${plural}: ${[...objects, ...logins].filter((object) => object.kind === kind).length}`,
   );
@@ -172,7 +173,7 @@ function describeOrphans(missing: MissingOwner, all: readonly ListedObject[]): s
   if (possibleOwner !== undefined) {
     return (
       `cannot tell whether a stack owns ${created}, because the state of ${possibleOwner} has no ID. ` +
-      `Run \`pulumi up -s ${possibleOwner}\` to record it`
+      `Run \`${formatUpCommand(possibleOwner)}\` to record it`
     );
   }
 

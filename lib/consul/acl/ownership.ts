@@ -2,7 +2,7 @@
 // nothing, because `consul acl token clone` and people copy it. So each kind also has a proof that no copy can have.
 // host/shared/owned-tokens.sh is `getTokenOwner` for the scripts on the servers.
 
-import { getAppPolicyName, getGrantOwner, parseOwner } from "./applications";
+import { findStackId, getAppPolicyName, getGrantOwner, parseOwner } from "./applications";
 import { getAuthMethodName, getLoginPolicyName } from "./logins";
 import { deriveAccessorId } from "./objects";
 
@@ -16,7 +16,45 @@ export interface AclListEntry {
   readonly Description?: string;
   /** Of a binding rule, and of a token from a login. */
   readonly AuthMethod?: string;
-  readonly Policies?: readonly { readonly ID?: string; readonly Name?: string }[] | null;
+  readonly Policies?: readonly AclLink[] | null;
+  readonly ModifyIndex?: number;
+}
+
+interface AclLink {
+  readonly ID?: string;
+  readonly Name?: string;
+}
+
+/** An entry of `GET acl/tokens`. */
+export interface ListedToken extends AclListEntry {
+  readonly AccessorID: string;
+  readonly SecretID: string;
+  readonly Description: string;
+  readonly Policies?: readonly AclLink[];
+  readonly Roles?: readonly AclLink[];
+  readonly TemplatedPolicies?: readonly { readonly TemplateName: string }[];
+  readonly ServiceIdentities?: readonly { readonly ServiceName: string }[];
+  readonly NodeIdentities?: readonly { readonly NodeName: string }[];
+}
+
+export function listPermissions(token: ListedToken): string[] {
+  return [
+    ...(token.Policies ?? []).map(({ Name }) => `policy ${Name}`),
+    ...(token.Roles ?? []).map(({ Name }) => `role ${Name}`),
+    ...(token.TemplatedPolicies ?? []).map(({ TemplateName }) => `templated policy ${TemplateName}`),
+    ...(token.ServiceIdentities ?? []).map(({ ServiceName }) => `service identity ${ServiceName}`),
+    ...(token.NodeIdentities ?? []).map(({ NodeName }) => `node identity ${NodeName}`),
+  ];
+}
+
+/** The holder, or whatever else a stack has created the object for. */
+export function getSubject({ Description = "" }: AclListEntry): string {
+  return Description.replace(/,.*/s, "");
+}
+
+/** The policy that lists the tokens of the owner with this label (lib/tokens/record.ts). */
+export function getTokenRecordName(owner: string): string {
+  return `tokens_${findStackId(owner)}`;
 }
 
 export type AclKind = "policy" | "token" | "method" | "rule";
@@ -41,10 +79,12 @@ export function getOwner(kind: AclKind, entry: AclListEntry): string | undefined
   if (described === undefined) return undefined;
 
   const { subject, owner } = described;
+  const label = getGrantOwner(owner);
+  const policyNames = [getAppPolicyName(owner, subject), getLoginPolicyName(owner, subject), getTokenRecordName(label)];
   const isOwned = {
-    policy: [getAppPolicyName(owner, subject), getLoginPolicyName(owner, subject)].includes(entry.Name ?? ""),
+    policy: policyNames.includes(entry.Name ?? ""),
     method: entry.Name === getAuthMethodName(owner),
     rule: entry.AuthMethod === getAuthMethodName(owner),
   };
-  return isOwned[kind] ? getGrantOwner(owner) : undefined;
+  return isOwned[kind] ? label : undefined;
 }

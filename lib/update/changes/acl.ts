@@ -2,8 +2,10 @@ import { AclObject, aclOwners } from "../../consul/acl/objects";
 import { ConsulError, Send } from "../../consul/api/client";
 import { applyAclObjects } from "../../consul/commands";
 import { retry } from "../../util/poll";
-import { lacksGrants, SyncArgs, syncGrants } from "../../tokens/sync";
+import type { GrantsPlan } from "../../tokens/plan";
+import { inspectGrants, SyncArgs, syncGrants } from "../../tokens/sync";
 import { NonRetryableError, runOnAnyHost } from "../../transport/transport";
+import { warnOfAclDrift } from "../acl-drift";
 import { listUsableHosts } from "../hosts";
 import { defaultPollIntervalMs, ServersUpdate, Update } from "../update";
 import { recordManagementTokens } from "./orphaned-tokens";
@@ -13,6 +15,7 @@ const checkMinutes = 0.5;
 
 /** Applies the policies and tokens of the servers and agents, and retries until that succeeds. */
 export async function applyServerAcl(update: ServersUpdate, objects: readonly AclObject[]): Promise<void> {
+  await warnOfAclDrift(update);
   await update.gate.waitUntilUnblocked("cannot apply the ACL policies and tokens", undefined, async () => {
     await runOnAnyHost(update.transport, await listUsableHosts(update), applyAclObjects(aclOwners.servers, objects));
     return { reasons: [] };
@@ -23,8 +26,17 @@ export async function applyServerAcl(update: ServersUpdate, objects: readonly Ac
 }
 
 export async function syncGrantsWithRetry(update: Update, name: string, args: SyncArgs): Promise<void> {
+  // Each attempt may find the same.
+  const warnings = new Set<string>();
+  const onWarnings = (messages: readonly string[]): void => messages.forEach((message) => warnings.add(message));
+  const onPlan = (plan: GrantsPlan): void => {
+    args.onPlan?.(plan);
+    onWarnings(describeDeletedTokens(plan, args));
+  };
+
   try {
-    await retryThroughRoute(update, name, args, (send) => syncGrants(send, args.owner, args.objects, args));
+    const options = { ...args, onPlan, onWarnings };
+    await retryThroughRoute(update, name, args, (send) => syncGrants(send, args.owner, args.objects, options));
   } catch (error) {
     if (!hasAclsDisabled(error)) {
       throw new Error(`${name}: failed to apply ACL policies and tokens: ${(error as Error).message}`, {
@@ -32,19 +44,27 @@ export async function syncGrantsWithRetry(update: Update, name: string, args: Sy
       });
     }
     update.log.warn(`${name}: Consul has ACLs disabled, so no token was created`);
+  } finally {
+    for (const warning of warnings) update.log.warn(warning);
   }
 }
 
 /** A failure is only a warning, because this update may be the one that repairs the cluster. */
-export async function hasLostGrants(update: Update, name: string, args: SyncArgs): Promise<boolean> {
-  const { route, owner, objects } = args;
-  if (objects.length === 0) return false;
-
-  const options = { route, waitMinutes: Math.min(args.waitMinutes, checkMinutes) };
+export async function hasGrantsDrifted(update: Update, name: string, args: SyncArgs): Promise<boolean> {
+  const options = { route: args.route, waitMinutes: Math.min(args.waitMinutes, checkMinutes) };
   try {
-    return await retryThroughRoute(update, name, options, (send) => lacksGrants(send, owner, objects));
+    const plan = await retryThroughRoute(update, name, options, (send) => inspectGrants(send, args));
+    args.onPlan?.(plan);
+    if (!plan.differs) for (const warning of describeDeletedTokens(plan, args)) update.log.warn(warning);
+    return plan.differs;
   } catch (error) {
     if (hasAclsDisabled(error)) return false;
+
+    // Instances that the update has created again take minutes to boot.
+    if (args.waitForServers) {
+      await args.waitForServers();
+      return hasGrantsDrifted(update, name, { ...args, waitForServers: undefined });
+    }
 
     update.log.warn(`${name}: cannot check that Consul still has the stack's tokens: ${(error as Error).message}`);
     return false;
@@ -53,7 +73,15 @@ export async function hasLostGrants(update: Update, name: string, args: SyncArgs
 
 export async function restoreGrants(update: Update, name: string, args: SyncArgs): Promise<void> {
   await syncGrantsWithRetry(update, name, args);
-  update.log.info(`${name}: Consul lacked some of the stack's tokens or policies, so they were created again`);
+  update.log.info(`${name}: Consul's tokens or policies differed from the stack's, so they were applied again`);
+}
+
+function describeDeletedTokens({ deleted }: GrantsPlan, { formatRotation }: SyncArgs): string[] {
+  return deleted.map(
+    (holder) =>
+      `someone has deleted the token of ${holder}, so Consul denies its requests. The token may have leaked, and ` +
+      `is not created again. To issue a new one, ${formatRotation(holder)}`,
+  );
 }
 
 async function retryThroughRoute<T>(

@@ -11,6 +11,7 @@ import { isSameVersion } from "../../consul/versions/releases";
 import { serverSnapshotDirs } from "../../snapshots/snapshots";
 import { getRolloutTarget, validateTargetChange, validateVersionChange } from "../../consul/versions/upgrade";
 import { probeServers } from "../../transport/transport";
+import { warnOfAclDrift } from "../acl-drift";
 import { CertificateMonitor, CertificateMonitorArgs } from "../certificate-monitor";
 import { createUpdateGate } from "../gate";
 import { checkLogStore } from "../guards/log-store";
@@ -104,6 +105,7 @@ export async function updateServer(
   await update.lock?.take();
   await checkLogStore(update, getInstanceLayout(settings.version).dataDir);
   await update.certificates.waitUntilValid();
+  await warnOfAclDrift(update);
   // Certificates from a new CA must wait until all nodes trust it. In that case, each server gets its certificate with
   // its own configuration, below.
   if (!changesSigningCa(oldTags, getRolloutTarget(settings))) await runStep(update, steps.renewCertificates);

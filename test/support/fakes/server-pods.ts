@@ -211,6 +211,7 @@ export class FakeServerPods {
       return { output: formatCertificateDates(now - 86_400, now + this.certificateTtl, now) };
     }
     if (isQuorumProbe(command)) return { output: this.formatSamples(name) };
+    if (command[0]?.script === "remote/consul/acl-drift.sh") return { output: this.outputs[command[0].script] ?? "" };
 
     const summary = summarizeCommand(command);
     this.commands.push(command);

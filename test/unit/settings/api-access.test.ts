@@ -1,13 +1,18 @@
 import { deepEqual, equal } from "assert/strict";
 import type { Settings } from "../../../settings";
-import { callsApiFromNodes, canForwardAcl } from "../../../settings/api-access";
+import { callsApiFromNodes, selectTokenRoute } from "../../../settings/api-access";
 
 const withAgents = (http_config: object, others: object = {}) =>
   ({ agents: { platform: "kubernetes", extraConfig: { http_config } }, ...others }) as unknown as Settings;
 
-describe("canForwardAcl", () => {
-  it("is true unless the agents' extraConfig may block an ACL request", () => {
-    const forwards = (httpConfig: object): boolean => canForwardAcl(withAgents(httpConfig));
+describe("selectTokenRoute", () => {
+  it("selects the stack's own servers, and a Job if the stack has neither servers nor agents", () => {
+    equal(selectTokenRoute(withAgents({}, { servers: { platform: "ecs" } })), "servers");
+    equal(selectTokenRoute(withAgents({}, { agents: undefined })), "job");
+  });
+
+  it("selects the agents unless their extraConfig may block an ACL request", () => {
+    const forwards = (httpConfig: object): boolean => selectTokenRoute(withAgents(httpConfig)) === "agents";
 
     deepEqual(
       {

@@ -186,6 +186,11 @@ export const failures: Readonly<Record<string, Failure>> = {
   "the removal of old credentials": inRunAfter("components/servers/rollout.ts"),
   "the first snapshot": inRunAfter("stacks/data-protection.ts"),
   "the check of unchanged tokens": inRunAfter("components/tokens/grants.ts"),
+  "the revocation of replaced tokens": {
+    sites: ["components/tokens/grants.ts runAfter", "components/tokens/grants.ts direct"],
+    change: { "agents.controller.enabled": true },
+    fault: { runAfter: "Grants.revokeAfter" },
+  },
   "the sync of peers": inRunAfter("stacks/peers.ts"),
   "the release of ledger records": inRunAfter("stacks/contents.ts"),
   "the sync of contents": {

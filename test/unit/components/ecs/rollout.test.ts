@@ -86,6 +86,8 @@ class FaultyCloud extends FakeCloud {
 
   /** The nodes that outdated-nodes.sh reports. */
   outdatedNodes: string[] = [];
+  /** The output of acl-drift.sh, which is not logged. */
+  aclDrift = "";
   /** The output of stale-credentials.sh. */
   staleCredentials = "";
   /** Errors for the next requests that list instances, in order. */
@@ -125,6 +127,9 @@ class FaultyCloud extends FakeCloud {
 
   override run(ids: readonly string[], command: Command) {
     if (isQuorumProbe(command)) this.probeCount += 1;
+    if (command[0]?.script === "remote/consul/acl-drift.sh") {
+      return Promise.resolve(new Map(ids.map((id) => [id, { output: this.aclDrift }])));
+    }
 
     const description = describeCommand(ids, command);
     this.invocations.push({ description, ids });
@@ -372,6 +377,14 @@ describe("EcsRollout", () => {
       await update(createRollout(), "consul-1", needsReload);
 
       deepEqual(cloud.log, reloadSteps("consul-1"));
+    });
+
+    it("names a rule that the server removes from the policy discovery", async () => {
+      cloud.aclDrift = JSON.stringify({ Name: "discovery", Rules: 'operator = "read"' });
+
+      await update(createRollout(), "consul-1", needsReload);
+
+      match(messages.join(), /removes these rules from it: `operator = "read"`/);
     });
 
     it("checks quorum and restarts if the instance reports that a reload is not enough", async () => {
@@ -919,7 +932,7 @@ describe("EcsRollout", () => {
       },
       {
         condition: "the ECS API keeps failing",
-        inject: () => (cloud.apiErrors = Array<Error>(3).fill(new Error("ECS API request failed: Throttling.User"))),
+        inject: () => (cloud.apiErrors = Array<Error>(4).fill(new Error("ECS API request failed: Throttling.User"))),
         expected: /ECS API request failed: Throttling.User/,
       },
     ];
@@ -1016,7 +1029,7 @@ describe("EcsRollout", () => {
     });
 
     it("fails immediately if ECS denies access", async () => {
-      cloud.apiErrors = Array<Error>(3).fill(new NonRetryableError("access denied: Forbidden.RAM"));
+      cloud.apiErrors = Array<Error>(4).fill(new NonRetryableError("access denied: Forbidden.RAM"));
 
       await rejects(
         update(createRollout(), "consul-1"),
@@ -1025,7 +1038,7 @@ describe("EcsRollout", () => {
     });
 
     it("retries after a transient API error", async () => {
-      cloud.apiErrors = Array<Error>(3).fill(new Error("ECS API request failed: 500"));
+      cloud.apiErrors = Array<Error>(4).fill(new Error("ECS API request failed: 500"));
 
       await update(createRollout(), "consul-1");
 

@@ -2,60 +2,28 @@
 // test/engine/app-tokens.test.ts has the real engine, and test/local/grants.test.ts a real server.
 import { DaemonSet } from "@pulumi/kubernetes/apps/v1/daemonSet";
 import * as pulumi from "@pulumi/pulumi";
-import { deepEqual, equal, rejects } from "assert/strict";
-import { randomUUID } from "crypto";
+import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { mock } from "node:test";
-import { setImmediate } from "timers/promises";
+import timers, { setImmediate } from "timers/promises";
 import { FixtureProviders } from "../../../../cli/offline/fixtures";
 import { connectToCluster } from "../../../../components/kubernetes/cluster/cluster";
 import { resolveIfKnown } from "../../../../components/pulumi/resolve-output";
 import { getRun } from "../../../../components/pulumi/run";
 import { isSelected } from "../../../../components/pulumi/selection";
 import { createTokens } from "../../../../components/tokens/tokens";
-import type { AclListEntry } from "../../../../lib/consul/acl/ownership";
-import type { Request, Response } from "../../../../lib/consul/api/client";
 import { shortDigest } from "../../../../lib/consul/config/secrets";
 import { getName, StoredResource } from "../../../../lib/state/cluster-state";
 import { createAddOns } from "../../../../stacks/applications";
+import { FakeAclStore } from "../../../support/fakes/acl-store";
 import { describeResource, describeState, parseAgentSettings } from "../../../support/fakes/preflight";
-
-/** Stores tokens and policies. */
-class FakeConsul {
-  /** By the path that deletes each. */
-  readonly objects = new Map<string, AclListEntry>();
-  writes = 0;
-
-  readonly send = (requests: readonly Request[]): Promise<Response[]> =>
-    Promise.resolve(requests.map((request) => ({ request, status: 200, text: JSON.stringify(this.respond(request)) })));
-
-  /** @returns the secrets */
-  listTokens(holder: string): string[] {
-    const objects = [...this.objects.values()].filter(({ Description }) => Description?.startsWith(`${holder},`));
-    return objects.flatMap(({ SecretID }) => SecretID ?? []);
-  }
-
-  private respond({ method, path, body }: Request): unknown {
-    if (method === "GET") {
-      const prefix = `${path.replace(/ies$/, "y").replace(/s$/, "")}/`;
-      return [...this.objects].filter(([key]) => key.startsWith(prefix)).map(([, object]) => object);
-    }
-
-    this.writes++;
-    if (method === "DELETE") return this.objects.delete(path);
-
-    const [, kind, id] = path.split("/");
-    const object = JSON.parse(String(body)) as AclListEntry;
-    const ID = id ?? object.AccessorID ?? randomUUID();
-    this.objects.set(`acl/${kind}/${ID}`, { ...object, ID });
-    return object;
-  }
-}
 
 interface Update {
   readonly apps?: readonly object[];
   readonly environment?: string;
   /** The controller's token changes with it. The controller is enabled if this is set. */
   readonly agentToken?: string;
+  /** Whether Prometheus has a token, which also changes with `agentToken`. */
+  readonly scrapes?: boolean;
   readonly rollout?: () => Promise<unknown>;
   readonly flags?: readonly string[];
   /** Is called when the provider creates or changes a resource. */
@@ -63,14 +31,17 @@ interface Update {
 }
 
 const orders = { name: "orders", namespace: "shop", services: ["orders"] };
+const billing = { name: "billing", services: ["billing"] };
 
 describe("the tokens of an agent stack", () => {
-  let consul: FakeConsul;
+  let consul: FakeAclStore;
   let state: Map<string, StoredResource>;
+  let warnings: string[];
 
   beforeEach(() => {
-    [consul, state] = [new FakeConsul(), new Map<string, StoredResource>()];
-    for (const method of ["log", "warn", "error"] as const) mock.method(console, method, () => undefined);
+    [consul, state] = [new FakeAclStore(), new Map<string, StoredResource>()];
+    for (const method of ["log", "error"] as const) mock.method(console, method, () => undefined);
+    mock.method(console, "warn", (message: string) => warnings.push(message));
   });
   afterEach(() => {
     mock.restoreAll();
@@ -78,7 +49,16 @@ describe("the tokens of an agent stack", () => {
   });
 
   /** @returns the current token of each holder, and the options of each declared resource */
-  async function up({ apps = [orders], environment = "dev", agentToken, rollout, flags = [], onChange }: Update = {}) {
+  async function up({
+    apps = [orders],
+    environment = "dev",
+    agentToken,
+    scrapes,
+    rollout,
+    flags = [],
+    onChange,
+  }: Update = {}) {
+    warnings = [];
     const deployed = Promise.resolve(describeState([...state.values()]));
     const declared = new Map<string, pulumi.ResourceOptions>();
     const providers = new FixtureProviders();
@@ -114,7 +94,10 @@ describe("the tokens of an agent stack", () => {
     getRun().hasFakeServers = true;
     Object.assign(getRun().cli, { args: ["up", ...flags] });
 
-    const settings = parseAgentSettings({ apps, environment }, { controller: { enabled: agentToken !== undefined } });
+    const settings = parseAgentSettings(
+      { apps, environment, ...(scrapes && { monitoring: {} }) },
+      { controller: { enabled: agentToken !== undefined } },
+    );
     const record: pulumi.ResourceTransformation = ({ name, opts }) => void declared.set(name, opts);
     const scope = { name: "consul", opts: { transformations: [record] } };
     const context = {
@@ -129,10 +112,13 @@ describe("the tokens of an agent stack", () => {
       caCertificate: pulumi.output("CA"),
       managementToken: pulumi.output("management"),
       agentToken: pulumi.output(agentToken ?? ""),
-      agentTokenGeneration: pulumi.output(1),
+      agentTokenGeneration: pulumi.output(2),
+      datacenter: pulumi.output("dc1"),
+      retryJoin: pulumi.output(["10.0.0.1"]),
     };
     const client = { send: consul.send, runScript: () => Promise.resolve("") };
-    const servers = { outputs, created: pulumi.output<pulumi.Resource[]>([]), connect: () => Promise.resolve(client) };
+    const created = pulumi.output<pulumi.Resource[]>([]);
+    const servers = { outputs, created, ready: created, connect: () => Promise.resolve(client) };
     const agents = {
       daemonSet: new DaemonSet("consul-agent", { spec: { selector: {}, template: {} } }),
       ready: pulumi.output(rollout?.()),
@@ -143,6 +129,8 @@ describe("the tokens of an agent stack", () => {
 
     const tokens = await resolveIfKnown(pulumi.output(access?.secrets ?? {}));
     await (pulumi.runtime as unknown as { waitForRPCs(): Promise<void> }).waitForRPCs();
+    await setImmediate();
+    await getRun().waitForTasks();
     return { tokens: tokens ?? {}, declared };
   }
 
@@ -204,6 +192,115 @@ describe("the tokens of an agent stack", () => {
     deepEqual(consul.listTokens("orders"), [tokens.orders]);
   });
 
+  it("are brought up to date after a restore, which revives revoked ones and lacks new ones", async () => {
+    await up({ apps: [orders, billing], agentToken: "first" });
+    const snapshot = new Map(consul.objects);
+    const update = { apps: [{ ...orders, tokenGeneration: 2, revokedGeneration: 1 }], agentToken: "second" };
+    const { tokens } = await up(update);
+
+    consul.objects = snapshot;
+    await up(update);
+
+    deepEqual(
+      ["orders", "billing", "consul-controller"].map((holder) => consul.listTokens(holder)),
+      [[tokens.orders], [], [tokens["consul-controller"]]],
+    );
+    deepEqual(warnings, []);
+  });
+
+  it("lose a permission again that a restore has brought back", async () => {
+    await up({ apps: [{ ...orders, kv: { read: ["withdrawn/"] } }] });
+    const snapshot = new Map(consul.objects);
+    await up();
+
+    consul.objects = snapshot;
+    await up();
+
+    ok(!JSON.stringify([...consul.objects.values()]).includes("withdrawn/"));
+  });
+
+  for (const apps of [[orders], []]) {
+    it(`are revoked again after a restore that lacks none of the ${apps.length} that remain`, async () => {
+      await up({ apps: [orders, billing] });
+      const snapshot = new Map(consul.objects);
+      await up({ apps });
+
+      consul.objects = snapshot;
+      await up({ apps });
+
+      deepEqual(consul.listTokens("billing"), []);
+    });
+  }
+
+  describe("stay deleted, with a warning,", () => {
+    const updates: Readonly<Record<string, Update>> = {
+      "in an update without changes": {},
+      "if the update adds an application": { apps: [orders, billing] },
+      "if the update changes their rules": { apps: [{ ...orders, kv: { read: ["config/"] } }] },
+    };
+    for (const [title, update] of Object.entries(updates)) {
+      it(title, async () => {
+        await up();
+        consul.delete("token", "orders");
+
+        await up(update);
+
+        deepEqual(consul.listTokens("orders"), []);
+        match(warnings.join(), /deleted the token of orders, .* app-token orders --stack team`$/);
+      });
+    }
+
+    it("if their policy was deleted too, until a rotation issues another one", async () => {
+      await up();
+      consul.delete("token", "orders");
+      consul.delete("policy", "orders");
+      await up();
+      deepEqual(consul.listTokens("orders"), []);
+
+      const { tokens } = await up({ apps: [{ ...orders, tokenGeneration: 2 }] });
+
+      deepEqual({ valid: consul.listTokens("orders"), warnings }, { valid: [tokens.orders], warnings: [] });
+    });
+
+    it("that names the rotation of an add-on's token", async () => {
+      await up({ agentToken: "first" });
+      consul.delete("token", "consul-controller");
+
+      await up({ agentToken: "first" });
+
+      match(warnings.join(), /deleted the token of consul-controller, .* agent-token --stack team`$/);
+    });
+  });
+
+  it("lose a rule that someone has added, with a warning that a removal in the settings does not get", async () => {
+    await up({ apps: [{ ...orders, kv: { read: ["old/"] } }, billing] });
+    consul.addRule("billing", 'key "hotfix" {\n  policy = "read"\n}');
+
+    await up({ apps: [orders, billing] });
+
+    equal(warnings.length, 1);
+    match(warnings.join(), /policy app_\w+_billing, .* `key "hotfix" \{ policy = "read" \}`\. Put .* consul:apps/);
+  });
+
+  it("include that of Prometheus, whose previous one outlasts the change of its Secret by minutes", async () => {
+    const first = await up({ agentToken: "first", scrapes: true });
+    const pauses: { ms: number; valid: string[]; secret: unknown }[] = [];
+    const readSecret = () => state.get("consul-access-consul-metrics");
+    mock.method(timers, "setTimeout", (ms: number) => {
+      if (ms > 0) pauses.push({ ms, valid: consul.listTokens("consul-metrics"), secret: readSecret() });
+      return Promise.resolve();
+    });
+
+    const second = await up({ agentToken: "second", scrapes: true });
+
+    const [old, current] = [first, second].map(({ tokens }) => tokens["consul-metrics"]);
+    ok(old !== current);
+    deepEqual(
+      { pauses, after: consul.listTokens("consul-metrics") },
+      { pauses: [{ ms: 180_000, valid: [old, current], secret: readSecret() }], after: [current] },
+    );
+  });
+
   it("are protected in prod, until the last one is revoked", async () => {
     const isProtected = async (apps: object[]) =>
       (await up({ environment: "prod", apps })).declared.get("consul-access-grants")?.protect;
@@ -224,11 +321,10 @@ describe("the tokens of an agent stack", () => {
   });
 
   it("are not published by an update that leaves out the resource that applies them", async () => {
-    const holder = { name: "billing", services: ["billing"] };
-    await up({ apps: [holder] });
+    await up({ apps: [billing] });
 
     await rejects(
-      up({ apps: [{ ...holder, tokenGeneration: 2 }], flags: ["--exclude", "**::consul-access-grants"] }),
+      up({ apps: [{ ...billing, tokenGeneration: 2 }], flags: ["--exclude", "**::consul-access-grants"] }),
       /leaves out consul-access-grants, so Consul would reject the new token of billing/,
     );
   });

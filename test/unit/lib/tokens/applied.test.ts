@@ -1,6 +1,6 @@
 import { deepEqual } from "assert/strict";
 import { inferParents, selectClusterState, StoredResource } from "../../../../lib/state/cluster-state";
-import { listUnappliedHolders } from "../../../../lib/tokens/applied";
+import { readAppliedTokens } from "../../../../lib/tokens/applied";
 import { describeResource } from "../../../support/fakes/preflight";
 
 const componentType = "consul:index:AccessTokens";
@@ -13,36 +13,32 @@ function storeAccess(name: string, writerType: string, suffix: string, inputs = 
 }
 
 for (const name of ["consul-access", "consul-agents-access"]) {
-  describe(`the tokens that ${name} has not applied`, () => {
-    const tokens = new Map([
-      ["unchanged", "first"],
-      ["rotated", "second"],
-    ]);
-    const listUnapplied = (stack: readonly StoredResource[]): string[] =>
-      listUnappliedHolders(selectClusterState(stack, "consul"), `${name}-grants`, tokens);
+  describe(`the tokens that ${name} has applied`, () => {
+    const read = (stack: readonly StoredResource[]) =>
+      readAppliedTokens(selectClusterState(stack, "consul"), `${name}-grants`);
 
-    it("are those that its stored inputs lack, with or without known parents", () => {
+    it("are those in its stored inputs, with or without known parents", () => {
       const stack = storeAccess(name, "consul:index:Grants", "grants", { grants: [{ AccessorID: "first" }] });
       const withoutParents = stack.map((resource) => ({ ...resource, parent: undefined }));
 
       deepEqual(
-        { exported: listUnapplied(stack), inferred: listUnapplied(inferParents(withoutParents)) },
-        { exported: ["rotated"], inferred: ["rotated"] },
+        { exported: read(stack), inferred: read(inferParents(withoutParents)) },
+        { exported: new Set(["first"]), inferred: new Set(["first"]) },
       );
     });
 
-    it("are all of them before the first update", () => {
-      deepEqual(listUnapplied([]), ["unchanged", "rotated"]);
+    it("are none before the first update", () => {
+      deepEqual(read([]), new Set());
     });
 
     it("are unknown if an earlier release has applied them with a Job", () => {
-      deepEqual(listUnapplied(storeAccess(name, "kubernetes:batch/v1:Job", "job")), []);
+      deepEqual(read(storeAccess(name, "kubernetes:batch/v1:Job", "job")), undefined);
     });
 
-    it("are all of them if only the other component has such a Job", () => {
+    it("are none if only the other component has such a Job", () => {
       const other = name === "consul-access" ? "consul-agents-access" : "consul-access";
 
-      deepEqual(listUnapplied(storeAccess(other, "kubernetes:batch/v1:Job", "job")), ["unchanged", "rotated"]);
+      deepEqual(read(storeAccess(other, "kubernetes:batch/v1:Job", "job")), new Set());
     });
   });
 }

@@ -1,10 +1,10 @@
 import { deepEqual, equal } from "assert/strict";
 import { buildGrantObjects, getGrantOwner, StackName } from "../../../../lib/consul/acl/applications";
 import { buildLoginObjects } from "../../../../lib/consul/acl/logins";
-import { AclObject, deriveAccessorId } from "../../../../lib/consul/acl/objects";
+import { AclObject, buildAclObject, deriveAccessorId } from "../../../../lib/consul/acl/objects";
 import type { AclListEntry } from "../../../../lib/consul/acl/ownership";
 import type { Request } from "../../../../lib/consul/api/client";
-import { AclLists, planGrants } from "../../../../lib/tokens/plan";
+import { AclLists, planGrants, PlanOptions } from "../../../../lib/tokens/plan";
 
 const prod = { project: "consul", stack: "prod", id: "0123456789abcdef" };
 
@@ -31,16 +31,21 @@ function toLists(objects: readonly AclObject[]): AclLists {
 
 const format = (requests: readonly Request[]) => requests.map(({ method, path }) => `${method} ${path}`);
 
-function plan(lists: AclLists, objects: readonly AclObject[] = [], keep?: string) {
-  const result = planGrants(lists, getGrantOwner(prod), objects, keep);
-  return { ...result, loginDeletions: format(result.loginDeletions), changes: format(result.changes) };
+function plan(lists: AclLists, objects: readonly AclObject[] = [], options: PlanOptions = { applied: new Set() }) {
+  const { loginDeletions, loginPolicyIds, changes, kept, differs } = planGrants(
+    lists,
+    getGrantOwner(prod),
+    objects,
+    options,
+  );
+  return { loginDeletions: format(loginDeletions), loginPolicyIds, changes: format(changes), kept, differs };
 }
 
 describe("planGrants", () => {
   const orders = buildApp("orders");
   const all = [...orders, ...buildLogins()];
   const tokenPath = `acl/token/${deriveAccessorId("orders")}`;
-  const nothing = { loginDeletions: [], loginPolicyIds: [], changes: [], hasKept: false, hasMissing: false };
+  const nothing = { loginDeletions: [], loginPolicyIds: [], changes: [], kept: [], differs: false };
 
   it("revokes every undeclared object of the owner", () => {
     deepEqual(plan(toLists(all)), {
@@ -48,6 +53,7 @@ describe("planGrants", () => {
       loginDeletions: ["DELETE acl/binding-rule/rule", `DELETE acl/auth-method/kubernetes-${prod.id}`],
       loginPolicyIds: ["login"],
       changes: [`DELETE ${tokenPath}`, "DELETE acl/policy/app"],
+      differs: true,
     });
   });
 
@@ -56,7 +62,7 @@ describe("planGrants", () => {
     const lists = toLists([...buildApp("orders", other), ...buildLogins(other)]);
     const rules = buildLogins().filter(({ file }) => file.startsWith("rule"));
 
-    deepEqual(plan(lists, rules), { ...nothing, changes: ["PUT acl/binding-rule"], hasMissing: true });
+    deepEqual(plan(lists, rules), { ...nothing, changes: ["PUT acl/binding-rule"], differs: true });
   });
 
   it("leaves a copy of each kind alone, even a token whose accessor ID looks like ours", () => {
@@ -83,9 +89,46 @@ describe("planGrants", () => {
   });
 
   it("finds that an object of any kind is missing", () => {
-    equal(plan(toLists(all), all).hasMissing, false);
-    for (const lost of all) {
-      equal(plan(toLists(all.filter((other) => other !== lost)), all).hasMissing, true, lost.file);
+    const record = planGrants(toLists(all), getGrantOwner(prod), all).record?.after ?? {};
+    const differs = (live: readonly AclObject[]) =>
+      plan(toLists([...live, buildAclObject("policy", "record", record)]), all).differs;
+
+    equal(differs(all), false);
+    equal(plan(toLists(all), all).differs, true, "the record");
+    for (const lost of all.filter(({ file }) => !file.startsWith("token"))) {
+      equal(differs(all.filter((other) => other !== lost)), true, lost.file);
+    }
+  });
+
+  describe("without a record of the created tokens, as after an upgrade,", () => {
+    const withSecrets = (...secrets: string[]) => buildGrantObjects(prod, [{ name: "orders", rules: [], secrets }]);
+    const cases: [
+      title: string,
+      live: AclObject[],
+      declared: string[],
+      applied: string[] | undefined,
+      created: string[],
+    ][] = [
+      ["leaves out a token whose policy is left", withSecrets(), ["1"], ["1"], []],
+      ["does so even if the state is unknown", withSecrets(), ["1"], undefined, []],
+      ["leaves out the old token of a rotation", withSecrets("2"), ["2", "1"], ["2", "1"], []],
+      ["creates only the successor of a deleted token", withSecrets(), ["2", "1"], ["1"], ["2"]],
+      ["creates a successor if the state is unknown", withSecrets("1"), ["2", "1"], undefined, ["2"]],
+      ["creates a token after a data loss", [], ["1"], ["1"], ["1"]],
+      ["creates a token whose predecessor a snapshot has brought back", withSecrets("1"), ["2"], ["2"], ["2"]],
+    ];
+
+    for (const [title, live, declared, applied, created] of cases) {
+      it(title, () => {
+        const options = { applied: applied && new Set(applied.map(deriveAccessorId)) };
+        const { changes } = planGrants(toLists(live), getGrantOwner(prod), withSecrets(...declared), options);
+
+        const written = changes.map(({ body = "{}" }) => JSON.parse(String(body)) as AclListEntry);
+        deepEqual(
+          written.flatMap(({ SecretID }) => SecretID ?? []),
+          created,
+        );
+      });
     }
   });
 
@@ -109,9 +152,9 @@ describe("planGrants", () => {
 
   it("keeps the undeclared tokens of one holder, and of no other", () => {
     const lists = { ...toLists([...orders, ...buildApp("orders-2")]), policies: [] };
-    const { changes, hasKept } = plan(lists, [], "orders");
+    const { changes, kept } = plan(lists, [], { keep: ["orders"] });
 
-    deepEqual({ changes, hasKept }, { changes: [`DELETE acl/token/${deriveAccessorId("orders-2")}`], hasKept: true });
-    equal(plan(toLists(orders), orders, "orders").hasKept, false);
+    deepEqual({ changes, kept }, { changes: [`DELETE acl/token/${deriveAccessorId("orders-2")}`], kept: ["orders"] });
+    deepEqual(plan(toLists(orders), orders, { keep: ["orders"] }).kept, []);
   });
 });

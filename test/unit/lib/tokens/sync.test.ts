@@ -1,6 +1,8 @@
 import { deepEqual, rejects } from "assert/strict";
+import { buildGrantObjects } from "../../../../lib/consul/acl/applications";
 import type { Send } from "../../../../lib/consul/api/client";
 import { syncGrants } from "../../../../lib/tokens/sync";
+import { FakeAclStore } from "../../../support/fakes/acl-store";
 
 const id = "0123456789abcdef";
 const owner = `consul-alicloud:apps:${id}`;
@@ -40,5 +42,50 @@ describe("syncGrants, for a login that is no longer declared", () => {
     await rejects(syncGrants(send, owner, []), /No cluster leader/);
 
     deepEqual(deleted, ["acl/binding-rule/r"]);
+  });
+});
+
+describe("syncGrants, if Consul fails from any write on,", () => {
+  const build = (...names: string[]) =>
+    buildGrantObjects(
+      { project: "consul", stack: "prod", id },
+      names.map((name) => ({ name, rules: [], secrets: [name] })),
+    );
+
+  const cases = [
+    { title: "a data loss", before: [], failed: ["a", "b"], next: ["a", "b"] },
+    { title: "an addition", before: ["a"], failed: ["a", "b"], next: ["a", "b"] },
+    { title: "a removal that is then reverted", before: ["a", "b"], failed: ["a"], next: ["a", "b"] },
+  ];
+  for (const { title, before, failed, next } of cases) {
+    it(`takes no token for deleted after ${title}`, async () => {
+      for (let writes = 0; writes < 7; writes++) {
+        const consul = new FakeAclStore();
+        await syncGrants(consul.send, owner, build(...before));
+
+        consul.writes = 0;
+        consul.fails = () => consul.writes >= writes;
+        await syncGrants(consul.send, owner, build(...failed)).catch(() => undefined);
+        consul.fails = () => false;
+        await syncGrants(consul.send, owner, build(...next));
+
+        deepEqual(
+          next.flatMap((name) => consul.listTokens(name)),
+          next,
+          `after ${writes} writes`,
+        );
+      }
+    });
+  }
+
+  it("still knows a deleted token, also one that is not declared for a while", async () => {
+    const consul = new FakeAclStore();
+    await syncGrants(consul.send, owner, build("a", "b"));
+    consul.delete("token", "b");
+
+    await syncGrants(consul.send, owner, build("a"));
+    await syncGrants(consul.send, owner, build("a", "b"));
+
+    deepEqual(consul.listTokens("b"), []);
   });
 });

@@ -80,7 +80,7 @@ describe("queryOrphanedAclObjects", () => {
     setStates({ renamed: [withoutJob("renamed")] });
     const lines = await query(listObjects("team"));
 
-    match(lines.join(), /^cannot tell whether a stack owns .* team .* Run `pulumi up -s renamed`/);
+    match(lines.join(), /^cannot tell whether a stack owns .* team .* Run `pulumi up -s renamed[^`]*`/);
     deepEqual(listRevoked(lines), []);
   });
 

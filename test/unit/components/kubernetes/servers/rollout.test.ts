@@ -300,6 +300,14 @@ describe("PodRollout", () => {
     }
   });
 
+  it("names a rule that it removes from the policy discovery", async () => {
+    pods.outputs["remote/consul/acl-drift.sh"] = JSON.stringify({ Name: "discovery", Rules: 'operator = "read"' });
+
+    await resolveIfKnown(createRollout().converge("done", {}, {}));
+
+    match(messages.join(), /removes these rules from it: `operator = "read"`/);
+  });
+
   it("applies ACL policies and tokens through a shell in a server pod", async () => {
     await resolveIfKnown(createRollout().converge("done", {}, {}));
 

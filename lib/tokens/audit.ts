@@ -2,6 +2,7 @@
 // which are the only places under a prefix where its decision can change.
 
 import { parseOwner } from "../consul/acl/applications";
+import type { AclListEntry, ListedToken } from "../consul/acl/ownership";
 import { parsePolicy } from "../consul/acl/rules";
 import { getAll, parseResponse, Request, Send } from "../consul/api/client";
 import { formatKeyPath } from "../consul/api/key-names";
@@ -45,27 +46,9 @@ interface Path {
   readonly isPrefix: boolean;
 }
 
-interface Link {
-  readonly ID: string;
-  readonly Name: string;
-}
-
-/** A policy or a role. */
-interface Grant extends Link {
-  readonly Description?: string;
-  readonly Policies?: readonly Link[] | null;
-}
-
-interface Token {
-  readonly AccessorID: string;
-  readonly SecretID: string;
-  readonly Description: string;
+interface Token extends ListedToken {
   readonly CreateTime: string;
   readonly ExpirationTime?: string;
-  readonly AuthMethod?: string;
-  readonly Policies?: readonly Link[];
-  readonly Roles?: readonly Link[];
-  readonly ServiceIdentities?: readonly { readonly ServiceName: string }[];
   /** Whether it has rules of its own, as before Consul 1.4. */
   readonly Legacy?: boolean;
 }
@@ -97,7 +80,7 @@ export async function auditAccess(send: Send, key: string, progress: (activity: 
   const keysPath = `${formatKeyPath(Buffer.from(key))}?keys&separator=/`;
   const lists = await read(["acl/tokens", "acl/policies", "acl/roles", "acl/binding-rules", keysPath]);
   const [tokens = [], policies = [], roles = [], bindings = [], keys = []] = lists as Partial<
-    [Token[], Grant[], Grant[], BindingRule[], string[]]
+    [Token[], AclListEntry[], AclListEntry[], BindingRule[], string[]]
   >;
   if (tokens.length === 0 || tokens.some(({ SecretID }) => SecretID === "<hidden>")) {
     throw new Error('this stack\'s token may not act for other tokens. It needs `acl = "write"`');
@@ -132,7 +115,10 @@ function findMissingKey({ path, isPrefix }: Path, keys: readonly string[]): stri
 }
 
 /** The API paths that have a token's rules. Identities and templated policies name no key. */
-function listRuleSources({ AccessorID, Policies = [], Roles = [], Legacy }: Token, roles: readonly Grant[]): string[] {
+function listRuleSources(
+  { AccessorID, Policies = [], Roles = [], Legacy }: Token,
+  roles: readonly AclListEntry[],
+): string[] {
   const ofRoles = Roles.flatMap((link) => roles.find(({ ID }) => ID === link.ID)?.Policies ?? []);
   return [
     ...[...Policies, ...ofRoles].map(({ ID }) => `acl/policy/${ID}`),
@@ -196,7 +182,7 @@ function toExtent(paths: readonly PathAccess[], access: "read" | "write"): Exten
   return paths.some((path) => path[access]) ? "partly" : "no";
 }
 
-function describeToken(token: Token, policies: readonly Grant[]) {
+function describeToken(token: Token, policies: readonly AclListEntry[]) {
   const { AccessorID, AuthMethod, Description, CreateTime, ExpirationTime } = token;
   return {
     accessorId: AccessorID,
@@ -210,7 +196,7 @@ function describeToken(token: Token, policies: readonly Grant[]) {
 /** Consul does not record who has logged in, and the client chooses the description. What it was granted shows who. */
 function describeLogin(
   { AuthMethod, Policies = [], Roles = [], ServiceIdentities = [] }: Token,
-  policies: readonly Grant[],
+  policies: readonly AclListEntry[],
 ): string {
   const grants = [
     ...Policies.map((link) => {
