@@ -27,6 +27,8 @@ export interface Observations extends QueryResults {
   readonly removedNodes: RemovedNodes;
   readonly orphanedAclObjects: readonly string[];
   /** Undefined without quorum. */
+  readonly anonymousAccess: AddOnHealth | undefined;
+  /** Undefined without quorum. */
   readonly maintenanceMode: MaintenanceMode | undefined;
   /** Undefined until the servers are repaired. */
   readonly agentCertificates: AddOnHealth | undefined;
@@ -91,6 +93,11 @@ export const problemChecks: readonly ProblemCheck[] = [
   // Servers that run without a security setting (cluster/running-config.ts)
   {
     diagnose: ({ runningConfig }) => runningConfig.problems,
+  },
+  // What requests without a token may write (cluster/anonymous-access.ts)
+  {
+    runbook: formatDocsPath("runbooks/token-leaked.md#other-tokens"),
+    find: ({ observed }) => observed.anonymousAccess?.problems ?? [],
   },
   // The expiry of the CA and the gossip key (cluster/keys.ts)
   {
@@ -180,6 +187,8 @@ export const toDoChecks: readonly Finder[] = [
   ({ observed }) => observed.controller.toDo,
   // Agents whose node has been removed (cluster/removed-nodes.ts)
   ({ observed }) => observed.removedNodes.toDo,
+  // Other permissions of requests without a token (cluster/anonymous-access.ts)
+  ({ observed }) => observed.anonymousAccess?.toDo ?? [],
   // ACL objects whose stack cannot be found (cluster/orphaned-acl-objects.ts)
   ({ observed }) => observed.orphanedAclObjects,
   // The admission policies (add-ons/injection.ts)

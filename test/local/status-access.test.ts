@@ -2,6 +2,7 @@ import { deepEqual, equal, match, ok } from "assert/strict";
 import { createSign, generateKeyPairSync } from "crypto";
 import fc from "fast-check";
 import { createStatusCommand } from "../../cli/commands/status/command";
+import { anonymousAccessor } from "../../lib/consul/acl/objects";
 import type { AccessAudit, TokenAccess } from "../../lib/tokens/audit";
 import { mapConcurrently } from "../../lib/util/collections";
 import { runCommand } from "../support/cli/run-command";
@@ -185,6 +186,25 @@ describe("status --access", function () {
     const { output } = await runStatus(prefix);
     match(output, /^\S+ +yes +yes +no .* never +login through ci: role deploy$/m);
     ok(!unused.test(output));
+  });
+
+  it("is not needed to notice that requests without a token can write every key", async () => {
+    async function attach(Name: string, prefix: string): Promise<string> {
+      await consul.put("acl/policy", { Name, Rules: `key_prefix "${prefix}" { policy = "write" }` });
+      await consul.put(`acl/token/${anonymousAccessor}`, { Policies: [{ Name: "discovery" }, { Name }] });
+
+      let output = "";
+      const write = (text: string) => void (output += text);
+      await runCommand(createStatusCommand(), ["local", ...cluster.cliOptions, "--json"], write, write);
+      return output;
+    }
+
+    try {
+      match(await attach("some-keys", "public/"), /"the anonymous token has the policy some-keys\. Check/);
+      match(await attach("all-keys", ""), /"anyone without a token can write every key, because .* policy all-keys\./);
+    } finally {
+      await consul.put(`acl/token/${anonymousAccessor}`, { Policies: [{ Name: "discovery" }] });
+    }
   });
 
   const mistakes = {

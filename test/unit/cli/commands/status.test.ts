@@ -115,6 +115,7 @@ describe("evaluating the status of a deployment", () => {
     injection: healthyAddOn,
     removedNodes: { names: [], toDo: [] },
     orphanedAclObjects: [],
+    anonymousAccess: undefined,
     maintenanceMode: undefined,
     agentCertificates: undefined,
     unreadableStacks: [],
@@ -645,6 +646,14 @@ describe("evaluating the status of a deployment", () => {
     }
   });
 
+  it("is unhealthy if requests without a token may write everything, and has a to-do for less", () => {
+    const anonymousAccess = { problems: ["every key"], toDo: ["some keys"] };
+
+    const { status } = evaluateHealth(stack, { ...buildResults(), anonymousAccess }, now);
+
+    deepEqual({ problems: status.problems, toDo: status.toDo }, anonymousAccess);
+  });
+
   it("ignores a server in gate.skip while it is down, and reports it once it has recovered", () => {
     const lost = withSettings((config) => (config["consul:gate"] = JSON.stringify({ skip: ["consul-2"] })));
     deepEqual(evaluateHealth(lost, buildResults({ server: stopServer("consul-2") }), now).status.problems, []);
@@ -941,7 +950,7 @@ describe("the status command", () => {
     const { code, stdout, stderr } = await runStatus(["prod-agents"]);
 
     equal(code, 0, stdout + stderr);
-    match(stdout, /^prod-agents \(datacenter \S+, servers in prod-servers\): healthy, 3 items to do\n/);
+    match(stdout, /^prod-agents \(datacenter \S+, servers in prod-servers\): healthy, \d items to do\n/);
     match(stdout, /^- cannot check for ACL tokens whose stack is gone: /m);
   });
 
