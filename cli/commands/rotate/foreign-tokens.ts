@@ -5,6 +5,7 @@ import { ListedToken, listPermissions } from "../../../lib/consul/acl/ownership"
 import { getAll } from "../../../lib/consul/api/client";
 import { formatDocsPath } from "../../../lib/util/hints";
 import { Deployment, reopenDeployment } from "../../deployment/deployment";
+import { NoLeaderError } from "../../deployment/leader";
 import type { Plan } from "../../operation/steps";
 import type { DeployTargets } from "../../operation/targets";
 
@@ -42,6 +43,8 @@ async function listWarnings(
     const foreign = describeForeignTokens(tokens, ownIds);
     return foreign.length === 0 ? [] : [...foreign, advice];
   } catch (error) {
+    // No rotation can start then. Once one holds the lock, the client keeps waiting instead.
+    if (error instanceof NoLeaderError) throw error;
     return [`cannot list the tokens that the stack does not own: ${(error as Error).message}`];
   }
 }
