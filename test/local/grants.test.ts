@@ -1,6 +1,7 @@
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
 import { rmSync, writeFileSync } from "fs";
 import { join } from "path";
+import { syncLocalAppTokens } from "../../cli/local-cluster/app-tokens";
 import { createLocalClient, createLocalTransport, getLocalServers } from "../../cli/local-cluster/contents";
 import { revokePreviousTokens } from "../../lib/consul/acl/management-token";
 import { applyAclObjects, Command, findStaleCredentials } from "../../lib/consul/commands";
@@ -15,6 +16,7 @@ import {
   StackName,
 } from "../../lib/consul/acl/applications";
 import { buildLoginObjects, getAuthMethodName } from "../../lib/consul/acl/logins";
+import type { ListedToken } from "../../lib/consul/acl/ownership";
 import type { Send } from "../../lib/consul/api/client";
 import { sendHttp } from "../../lib/consul/api/http";
 import { cloudAssistantLimits } from "../../lib/transport/encrypted-exchange";
@@ -221,6 +223,24 @@ describe("the ACL objects of a stack, on a real server", function () {
 
       await update([buildGrant("orders", 31, 30)], steps.syncGrants);
       deepEqual({ valid: await listValid(30, 31), warnings }, { valid: [31], warnings: [] });
+    });
+
+    it("stay deleted on the local cluster", async () => {
+      warnings = [];
+      await cluster.update({ "consul:apps": JSON.stringify([{ name: "web" }]), "consul:springDiscovery": "none" });
+      await syncLocalAppTokens(cluster, { log });
+      const tokens = await cluster.api("server-1").get<ListedToken[]>("acl/tokens");
+      const token = tokens.find(({ Description }) => Description.startsWith("web, stack local"));
+      ok(token);
+      await cluster.api("server-1").delete(`acl/token/${token.AccessorID}`);
+
+      await syncLocalAppTokens(cluster, { log });
+
+      equal(await isTokenValid(cluster, token.SecretID), false);
+      match(warnings.join(), /deleted the token of web.* app-token web --stack local`$/);
+
+      await cluster.update({ "consul:apps": undefined });
+      await syncLocalAppTokens(cluster, { log });
     });
 
     it("return after the restore of a snapshot from before their rotation", async () => {

@@ -13,6 +13,7 @@ import { isSelected } from "../../../../components/pulumi/selection";
 import { createTokens } from "../../../../components/tokens/tokens";
 import { shortDigest } from "../../../../lib/consul/config/secrets";
 import { getName, StoredResource } from "../../../../lib/state/cluster-state";
+import { NonRetryableError } from "../../../../lib/transport/transport";
 import { createAddOns } from "../../../../stacks/applications";
 import { FakeAclStore } from "../../../support/fakes/acl-store";
 import { describeResource, describeState, parseAgentSettings } from "../../../support/fakes/preflight";
@@ -25,6 +26,8 @@ interface Update {
   /** Whether Prometheus has a token, which also changes with `agentToken`. */
   readonly scrapes?: boolean;
   readonly rollout?: () => Promise<unknown>;
+  /** Gives the stack servers of its own, which are healthy once this has resolved. */
+  readonly boot?: () => Promise<unknown>;
   readonly flags?: readonly string[];
   /** Is called when the provider creates or changes a resource. */
   readonly onChange?: (name: string) => unknown;
@@ -55,6 +58,7 @@ describe("the tokens of an agent stack", () => {
     agentToken,
     scrapes,
     rollout,
+    boot,
     flags = [],
     onChange,
   }: Update = {}) {
@@ -101,7 +105,7 @@ describe("the tokens of an agent stack", () => {
     const record: pulumi.ResourceTransformation = ({ name, opts }) => void declared.set(name, opts);
     const scope = { name: "consul", opts: { transformations: [record] } };
     const context = {
-      settings,
+      settings: boot ? ({ ...settings, servers: { platform: "ecs" } } as typeof settings) : settings,
       scope,
       deployed,
       cluster: settings.cluster && connectToCluster(settings, settings.cluster, scope),
@@ -118,7 +122,7 @@ describe("the tokens of an agent stack", () => {
     };
     const client = { send: consul.send, runScript: () => Promise.resolve("") };
     const created = pulumi.output<pulumi.Resource[]>([]);
-    const servers = { outputs, created, ready: created, connect: () => Promise.resolve(client) };
+    const servers = { outputs, created, ready: pulumi.output(boot?.()), connect: () => Promise.resolve(client) };
     const agents = {
       daemonSet: new DaemonSet("consul-agent", { spec: { selector: {}, template: {} } }),
       ready: pulumi.output(rollout?.()),
@@ -190,6 +194,20 @@ describe("the tokens of an agent stack", () => {
     await up();
 
     deepEqual(consul.listTokens("orders"), [tokens.orders]);
+  });
+
+  it("return after a data loss in a stack with servers, however long those take to boot", async () => {
+    const { tokens } = await up({ boot: () => Promise.resolve() });
+    consul.objects.clear();
+    const gaveUp = Promise.withResolvers<undefined>();
+    consul.fails = () => {
+      gaveUp.resolve(undefined);
+      throw new NonRetryableError("timed out");
+    };
+
+    await up({ boot: () => gaveUp.promise.then(() => (consul.fails = () => false)) });
+
+    deepEqual({ valid: consul.listTokens("orders"), warnings }, { valid: [tokens.orders], warnings: [] });
   });
 
   it("are brought up to date after a restore, which revives revoked ones and lacks new ones", async () => {
