@@ -48,7 +48,7 @@ config:
     # Keeps HTTP lookups working while an agent is down (docs/reference/cache.md).
     cache:
       enabled: true
-      image: registry-vpc.cn-hangzhou.aliyuncs.com/example/nginx:1.30.8-alpine # remove along with imageRegistry
+      image: registry-vpc.cn-hangzhou.aliyuncs.com/example/nginx:1.30.9-alpine # remove along with imageRegistry
     # Takes dead and terminating pods out of discovery (docs/reference/controller.md).
     controller:
       enabled: true

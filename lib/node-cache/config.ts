@@ -10,7 +10,7 @@ export const cacheName = "consul-cache";
 export const cachePort = 8510;
 export const cacheMetricsPath = "/metrics";
 /** nginx's stable branch. The `slim` variants have neither njs nor curl. */
-export const defaultCacheImage = "docker.io/library/nginx:1.30.8-alpine";
+export const defaultCacheImage = "docker.io/library/nginx:1.30.9-alpine";
 
 export const cacheProbeSocket = "/tmp/probe.sock";
 

@@ -89,7 +89,7 @@ describe("the node-local cache, in front of scripted agents", function () {
     await cache.stop();
     [localAgent, otherAgent].forEach(close);
     assert.equal(
-      cache.readLog().replace(/.*js vm init.*\n/, ""),
+      cache.readLog().replace(/.*js vm init.*\n|a read of "config\/hidden\/" .*\n/g, ""),
       "",
       "nginx must log neither a request, which may hold a token, nor a crash",
     );
@@ -455,6 +455,37 @@ describe("the node-local cache, in front of scripted agents", function () {
     });
   });
 
+  it("closes the connection for a folder that ACLs hide, also through the proxy, and logs it without the token", async () => {
+    const path = "/v1/kv/config/hidden/?recurse&token=secret";
+    const filtered = reply(404, "", { "X-Consul-Results-Filtered-By-ACLs": "true" });
+    const hide: RequestListener = (request, response) =>
+      (request.url?.startsWith("/v1/kv/") ? filtered : reply(200))(request, response);
+
+    // Only the proxy sets this header.
+    const viaProxy: RequestListener = (request, response) =>
+      (request.headers["x-forwarded-for"] ? hide : reply(429))(request, response);
+    local = (request, response) => (request.url?.startsWith("/v1/kv/") ? viaProxy : noLeader)(request, response);
+    await assert.rejects(call(path), closed);
+    local = hide;
+    await assert.rejects(call(path), closed);
+
+    await eventually("the folder is not logged", () => assert.equal(cache.readLog().match(/hidden/g)?.length, 2));
+    assert.doesNotMatch(cache.readLog(), /secret/);
+  });
+
+  it("gives its index 2 only to the client that got an old folder, and only once", async () => {
+    const folder = "/v1/kv/config/orders/?recurse";
+    const watch = async (localAddress: string) =>
+      (await call(`${folder}&index=5`, { localAddress })).headers["x-consul-index"];
+    await readThenFail(folder, atIndex(5, "old"));
+    assert.ok((await call(folder, { localAddress: `${prefix}.101` })).isStale);
+
+    local = atIndex(9, "new");
+    const indexes = [await watch(`${prefix}.102`), await watch(`${prefix}.101`), await watch(`${prefix}.101`)];
+
+    assert.deepEqual(indexes, ["9", "2", "9"]);
+  });
+
   describe("with keys that were changed elsewhere, while there is no leader", () => {
     const key = "/v1/kv/config/orders/data";
     const folder = "/v1/kv/config/orders/?recurse";
@@ -806,6 +837,39 @@ describe("the node-local cache, in front of scripted agents", function () {
         assert.equal(await read(`${lookup}&index=7`), `${lookup}&index=7`);
       });
     }
+  });
+
+  it("answers discovery from its store while it lacks CPU, but no key and no lookup that limits its age", async () => {
+    local = atIndex(5, "[]");
+    const protectedPaths = ["/v1/kv/config/a", "/v1/kv/config/a/?recurse", `${lookup}&consistent`, `${lookup}&index=1`];
+    const paths = Array.from({ length: 40 }, () => [lookup, ...protectedPaths]).flat();
+
+    /** Like a scheduler on a saturated node, however fast this host is. */
+    async function starveWorker(until: AbortSignal): Promise<void> {
+      while (!until.aborted) {
+        process.kill(cache.workerPid, "SIGSTOP");
+        await sleep(60);
+        process.kill(cache.workerPid, "SIGCONT");
+        await sleep(10);
+      }
+    }
+
+    const end = new AbortController();
+    const starving = starveWorker(end.signal);
+    const old = new Set<string | undefined>();
+    try {
+      await eventually("no answer is old", async () => {
+        const replies = await Promise.all(paths.map((path) => call(path)));
+        for (const [at, { isStale }] of replies.entries()) if (isStale) old.add(paths[at]);
+        assert.match(await read("/metrics"), /source="overload"\} [1-9][^]*overload_age_seconds \d/);
+      });
+    } finally {
+      end.abort();
+      await starving;
+    }
+
+    assert.deepEqual(old, new Set([lookup]));
+    await eventually("the answer is still old", async () => assert.ok(!(await call(lookup)).isStale));
   });
 
   describe("with thousands of open requests", () => {

@@ -2,6 +2,7 @@
 // - Spring ignores an index that it has for another folder, and an empty folder has that of the last write to any key.
 // - It starts to watch shortly before it is ready, and ignores changes until then.
 // So the change is sent with two indexes that no key has, some seconds apart. The next watch gets the real one.
+// Only the client that got the old answer gets them, and each once: a client that ignores a lower index repeats its watch.
 import answers from "./answer.mjs";
 import store from "./store.mjs";
 
@@ -16,7 +17,7 @@ const maxPauseMs = 5000;
 
 /** @param {Lookup} lookup @param {number} index @returns {string} */
 function getKey(lookup, index) {
-  return `catch up ${index} ${lookup.pathKey}`;
+  return `catch up ${index} ${lookup.client} ${lookup.pathKey}`;
 }
 
 /** @param {Lookup} lookup @param {Answer} answer */
@@ -28,11 +29,14 @@ function recordOldAnswer(lookup, answer) {
 }
 
 /** @param {Lookup} lookup @param {Answer} answer @returns {string | undefined} the index to send in place of Consul's */
-function findIndex(lookup, answer) {
+function takeIndex(lookup, answer) {
   const isChange = lookup.isKv && lookup.isBlocking && answer.status === 200;
   if (!isChange || !(answers.getIndex(answer) > lookup.seenIndex)) return undefined;
 
-  return ngx.shared.answers.get(getKey(lookup, lookup.seenIndex));
+  const key = getKey(lookup, lookup.seenIndex);
+  const index = ngx.shared.answers.get(key);
+  ngx.shared.answers.delete(key);
+  return index;
 }
 
 /** @param {Lookup} lookup @returns {number} how long a watch waits before it is sent, which is never longer than its `wait` */
@@ -43,4 +47,4 @@ function getPauseMs(lookup) {
   return wait ? Math.min(maxPauseMs, Math.round(Number(wait[1]) * (wait[2] === "s" ? 1000 : 1))) : maxPauseMs;
 }
 
-export default { recordOldAnswer, findIndex, getPauseMs };
+export default { recordOldAnswer, takeIndex, getPauseMs };

@@ -3,6 +3,7 @@ import agents from "./agent.mjs";
 import answers from "./answer.mjs";
 import catchUp from "./catch-up.mjs";
 import copies from "./copies.mjs";
+import hiddenFolders from "./hidden-folder.mjs";
 import lookups from "./lookup.mjs";
 import metrics from "./metrics.mjs";
 import queries from "./query.mjs";
@@ -89,6 +90,10 @@ function restoreQuery(request) {
 function send(request, source, answer) {
   if (answer.body === undefined) {
     request.internalRedirect(source === "local" ? "@large" : "@large_other");
+    return;
+  }
+  if (hiddenFolders.reject(request, answer)) {
+    request.internalRedirect("@close");
     return;
   }
 
@@ -226,7 +231,7 @@ async function sendBestAnswer(request, lookup, started) {
 
   const query = findUsable(started);
   if (query !== undefined) {
-    const index = catchUp.findIndex(lookup, query.answer);
+    const index = catchUp.takeIndex(lookup, query.answer);
     send(request, query.source, index === undefined ? query.answer : answers.replaceIndex(query.answer, index));
   } else if (old !== undefined) {
     if (lookups.isConfigRead(lookup)) catchUp.recordOldAnswer(lookup, old);
@@ -247,4 +252,4 @@ async function respond(request, lookup) {
   }
 }
 
-export default { respond };
+export default { respond, send };

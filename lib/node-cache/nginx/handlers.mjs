@@ -4,6 +4,7 @@ import catchUp from "./catch-up.mjs";
 import failover from "./failover.mjs";
 import lookups from "./lookup.mjs";
 import metrics from "./metrics.mjs";
+import overload from "./overload.mjs";
 import registration from "./registration.mjs";
 import sequence from "./sequence.mjs";
 import store from "./store.mjs";
@@ -60,6 +61,12 @@ async function route(request) {
   token.move(request);
 
   const lookup = lookups.parse(request);
+  const recent = lookup && overload.findRecentAnswer(request, lookup);
+  if (recent !== undefined) {
+    failover.send(request, "overload", recent);
+    return;
+  }
+
   // The store must be able to read the answer.
   if (lookup !== undefined) request.variables.agent_encoding = "";
   if (lookup !== undefined && survivesOutage(lookup)) request.variables.watch_fallback = "@discovery_watch_other";

@@ -6,6 +6,7 @@ import urls from "./url.mjs";
  * The keys start with a hash of the credentials, so the store contains no token.
  * @typedef {object} Lookup
  * @property {import("./url.mjs").Url} url
+ * @property {string} client its address
  * @property {string} tokenKey
  * @property {string} pathKey
  * @property {string} answerKey
@@ -64,6 +65,7 @@ function parse(request) {
 
   return {
     url,
+    client: request.remoteAddress,
     tokenKey,
     pathKey: `${tokenKey} path ${url.path}`,
     answerKey: `${tokenKey} ${isFollowerRead} ${urls.formatWithout(url, timingParameters.concat("token"))}`,

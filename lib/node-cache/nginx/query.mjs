@@ -1,6 +1,7 @@
 // Sends a lookup to one agent, and decides whether to believe the answer.
 import agents from "./agent.mjs";
 import answers from "./answer.mjs";
+import hiddenFolders from "./hidden-folder.mjs";
 import lookups from "./lookup.mjs";
 import quorum from "./quorum.mjs";
 import store from "./store.mjs";
@@ -10,7 +11,7 @@ import tasks from "./tasks.mjs";
  * @typedef {import("./answer.mjs").Answer} Answer
  * @typedef {import("./lookup.mjs").Lookup} Lookup
  * @typedef {import("./agent.mjs").Source} Source
- * @typedef {import("./tasks.mjs").Task<{ source: Source, answer: Answer | undefined, isUsable: boolean }>} Query
+ * @typedef {import("./tasks.mjs").Task<{ source: Source, startedAt: number, answer: Answer | undefined, isUsable: boolean }>} Query
  */
 
 /** Only a leader that has applied its whole log answers this. It needs no permission. */
@@ -50,6 +51,7 @@ async function run(request, lookup, query) {
     const confirmed = await fetchFromLeader(request, query.source, lookup, headers);
     if (agents.hasFailed(confirmed)) return;
     query.answer = confirmed;
+    if (!(await hiddenFolders.checkSharedAccess(request, lookup, query))) return;
   }
 
   query.isUsable = true;
@@ -57,13 +59,14 @@ async function run(request, lookup, query) {
 
 /** @param {NginxHTTPRequest} request @param {Source} source @param {Lookup} lookup @returns {Query} */
 function start(request, source, lookup) {
-  return tasks.start({ source, answer: undefined, isUsable: false }, (query) => run(request, lookup, query));
+  const state = { source, startedAt: Date.now(), answer: undefined, isUsable: false };
+  return tasks.start(state, (query) => run(request, lookup, query));
 }
 
 /** Stores the answer, even if it arrives after the client has got another. @param {Lookup} lookup @param {Query} query */
 async function saveAnswer(lookup, query) {
   await query.done;
-  if (query.isUsable) store.save(lookup, query.answer);
+  if (query.isUsable) store.save(lookup, query.answer, Date.now() - query.startedAt);
 }
 
 export default { start, saveAnswer };

@@ -107,7 +107,7 @@ function isOvertaken(lookup, answer) {
 
 /**
  * @param {Lookup} lookup @param {Answer} answer a denial or an answer that is behind only if that has been confirmed
- * @param {number} [ageMs] of a server's copy
+ * @param {number} [ageMs] of a server's copy, or since the query was sent
  */
 function save(lookup, answer, ageMs) {
   if (answer.status === 403) mark(String(answer.body).includes("ACL not found") ? lookup.tokenKey : lookup.pathKey);

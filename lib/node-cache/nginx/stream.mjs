@@ -1,6 +1,7 @@
 // The filters for lookups that nginx proxies itself, which lets a client cancel them and needs little memory.
 import answers from "./answer.mjs";
 import catchUp from "./catch-up.mjs";
+import hiddenFolders from "./hidden-folder.mjs";
 import lookups from "./lookup.mjs";
 import metrics from "./metrics.mjs";
 import store from "./store.mjs";
@@ -16,6 +17,9 @@ function filterHeaders(request) {
   const replacement = isBehind ? store.load(lookup) : undefined;
   response = { lookup, answer, replacement, chunks: [], bytes: 0 };
 
+  // A filter has no other way to close the connection.
+  if (hiddenFolders.reject(request, replacement || answer)) throw new Error("the folder is hidden");
+
   // A filter cannot query the leader. The client's next request does.
   if (isBehind) store.dispute(lookup, answer);
 
@@ -24,7 +28,7 @@ function filterHeaders(request) {
     const source = isLocal ? "local" : "other";
     metrics.countLookup(answers.isFailure(answer) ? "failed" : source);
 
-    const index = catchUp.findIndex(lookup, answer);
+    const index = catchUp.takeIndex(lookup, answer);
     if (index !== undefined) request.headersOut["X-Consul-Index"] = index;
   } else {
     metrics.countLookup("stale");

@@ -25,7 +25,8 @@ export const images = {
   distroless: `${imageRegistry}/distroless:1`,
   cache: defaultCacheImage,
   controller: defaultControllerImage,
-  /** The default of the previous release, which the upgrade test deploys. */
+  /** The defaults of earlier releases, which the upgrade tests deploy. */
+  previousCache: "docker.io/library/nginx:1.30.8-alpine",
   previousController: "docker.io/library/node:24.21.0-alpine",
 } as const;
 
@@ -104,6 +105,7 @@ export async function writeImageArchive(directory: string, contents: ImageConten
   const layersByImage: Record<keyof typeof images, readonly Layer[]> = {
     pause: [base],
     cache: [base],
+    previousCache: [base],
     consul: [base, consul],
     coredns: [base, await writeLayer(work, "coredns", { "usr/local/bin/coredns": contents.coredns })],
     controller: [base, node],
@@ -118,7 +120,7 @@ export async function writeImageArchive(directory: string, contents: ImageConten
     config: {
       Env: ["PATH=/usr/local/bin:/usr/bin", ...guestGoEnv],
       Cmd: ["sleep", "infinity"],
-      StopSignal: name === "cache" ? "SIGQUIT" : "SIGTERM",
+      StopSignal: images[name].includes("/nginx:") ? "SIGQUIT" : "SIGTERM",
     },
   });
   await packImages(work, (Object.keys(images) as (keyof typeof images)[]).map(describe));

@@ -3,6 +3,7 @@
  * over, and reports the location. test/system/node-cache-rules.test.ts runs the same scripts in nginx.
  */
 import assert from "assert/strict";
+import fs from "fs";
 import { mock } from "node:test";
 import { setImmediate as flush } from "timers/promises";
 
@@ -21,6 +22,8 @@ interface RequestOptions {
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string;
   readonly from?: string;
+  /** How long ago the turn of the event loop began. */
+  readonly turnMs?: number;
 }
 
 export type FakeRequest = ReturnType<typeof createRequest>;
@@ -38,10 +41,14 @@ export function callScript(name: string, exported: string, ...args: Parameters<H
   return handler(...args);
 }
 
-export function createRequest(uri: string, { method = "GET", headers = {}, body, from }: RequestOptions = {}) {
+export function createRequest(
+  uri: string,
+  { method = "GET", headers = {}, body, from, turnMs = 0 }: RequestOptions = {},
+) {
   const headersOut: Record<string, string | number> = {};
   const variables: Record<string, string> = {
     request_uri: uri,
+    msec: ((Date.now() - turnMs) / 1000).toFixed(3),
     key_prefixes: "config%2F",
     max_age_seconds: "3600",
     agent_address: "local",
@@ -123,15 +130,20 @@ class FakeNginx {
   other: FakeAgent = () => undefined;
   /** Such as `local /v1/status/leader`. */
   fetched: string[] = [];
+  /** What the scripts have written to stderr. */
+  log = "";
 
   start(): void {
     mock.timers.enable({ apis: ["setTimeout", "Date"], now: 1_000_000 });
     this.setAgents(() => undefined);
     this.fetched = [];
+    this.log = "";
+    mock.method(fs, "writeSync", (_fd: number, text: string) => (this.log += text).length);
 
     const shared = {
       answers: new SharedDictionary(3_600_000),
       counters: new SharedDictionary(),
+      overload: new SharedDictionary(3000),
       quorum: new SharedDictionary(30_000),
       registrations: new SharedDictionary(30_000),
       timeouts: new SharedDictionary(30_000),
@@ -141,7 +153,7 @@ class FakeNginx {
   }
 
   stop(): void {
-    mock.timers.reset();
+    mock.reset();
     Reflect.deleteProperty(globalThis, "ngx");
   }
 

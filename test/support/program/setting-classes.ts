@@ -145,7 +145,7 @@ const ecsStack: Change = {
     cache: {
       enabled: true,
       advertise: false,
-      image: "registry.example.com/nginx:1.30.8",
+      image: "registry.example.com/nginx:1.30.9",
       maxAge: "2h",
       keyPrefixes: ["a/"],
       resources,

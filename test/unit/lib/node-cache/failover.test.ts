@@ -218,24 +218,41 @@ describe("the cache's choice of an answer", () => {
       }
     });
 
-    it("repeats the change that an old folder lacked with indexes that no key has, and then gives the real one", async () => {
-      await store(folder, atIndex(5, "stored"));
-      nginx.setAgents(delayed(60_000, noLeader));
-      await nginx.send(folder);
+    describe("after an old folder", () => {
+      beforeEach(async () => {
+        await store(folder, atIndex(5, "stored"));
+        nginx.setAgents(delayed(60_000, noLeader));
+        await nginx.send(folder);
+      });
 
-      async function watch(query: string, index = "9"): Promise<string> {
+      async function watch(query: string, { index = "9", from = "10.0.0.1" } = {}): Promise<string> {
         const startedAt = Date.now();
-        const request = await nginx.route(`${folder}&${query}`);
+        const request = await nginx.route(`${folder}&${query}`, { from });
         Object.assign(request, { status: 200, headersOut: { "X-Consul-Index": index } });
         callScript("stream", "filterHeaders", request);
         return `${request.headersOut["X-Consul-Index"]} after ${Date.now() - startedAt} ms`;
       }
 
-      assert.equal(await watch("index=5", "5"), "5 after 0 ms");
-      assert.equal(await watch("index=5"), "2 after 0 ms");
-      assert.equal(await watch("index=2&wait=55s"), "3 after 5000 ms");
-      assert.equal(await watch("index=2&wait=500ms"), "3 after 500 ms");
-      for (const index of [1, 3, 4]) assert.equal(await watch(`index=${index}`), "9 after 0 ms");
+      it("repeats the change that it lacked with indexes that no key has, and then gives the real one", async () => {
+        assert.equal(await watch("index=5", { index: "5" }), "5 after 0 ms");
+        assert.equal(await watch("index=5"), "2 after 0 ms");
+        assert.equal(await watch("index=2&wait=55s"), "3 after 5000 ms");
+        for (const index of [1, 2, 3, 4]) assert.equal(await watch(`index=${index}`), "9 after 0 ms");
+      });
+
+      it("pauses for no longer than the watch would wait", async () => {
+        assert.equal(await watch("index=2&wait=500ms"), "3 after 500 ms");
+      });
+
+      it("gives the real index to a client that has ignored the lower one", async () => {
+        assert.equal(await watch("index=5"), "2 after 0 ms");
+        assert.equal(await watch("index=5"), "9 after 0 ms");
+      });
+
+      it("gives the real index to another client with the same token", async () => {
+        assert.equal(await watch("index=5", { from: "10.0.0.2" }), "9 after 0 ms");
+        assert.equal(await watch("index=5"), "2 after 0 ms");
+      });
     });
 
     it("gives a single key that exists without waiting", async () => {
