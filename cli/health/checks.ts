@@ -34,7 +34,7 @@ export interface Observations extends QueryResults {
   readonly agentCertificates: AddOnHealth | undefined;
   /** A line for each agent stack that could not be checked. */
   readonly unreadableStacks: readonly string[];
-  /** The differences between the catalog and the pods. */
+  /** The differences between the catalog and the pods, and the configuration that is hidden from applications. */
   readonly registrations: readonly string[];
 }
 
@@ -203,7 +203,8 @@ export const toDoChecks: readonly Finder[] = [
   listMissingTokens,
   // Agent stacks that cannot be read (add-ons/add-ons.ts)
   ({ observed }) => observed.unreadableStacks,
-  // Applications that are missing from discovery, or wrongly registered (applications/query-registrations.ts)
+  // Applications that are missing from discovery, or wrongly registered (applications/query-registrations.ts), and
+  // those that may not read their configuration (applications/hidden-folders.ts)
   ({ observed }) => observed.registrations,
 ];
 

@@ -27,6 +27,7 @@ interface Entry {
   readonly managementServices: readonly string[];
   readonly kv: Readonly<Record<"read" | "write", readonly string[]>>;
   readonly policy?: string | undefined;
+  readonly preset?: string | undefined;
 }
 
 interface Prefix {
@@ -69,8 +70,8 @@ export function listEntries({ apps = [], logins }: Pick<Settings, "apps" | "logi
     const registered = entry.preset === undefined ? [] : entry.services.map(normalizeSpringServiceName);
     const services = new Set([...entry.services, ...registered]);
     const managementServices = listWritableServices(entry).filter((service) => !services.has(service));
-    const { key, name, kv, policy } = entry;
-    return { key, name, kv, policy, services: [...services], managementServices };
+    const { key, name, kv, policy, preset } = entry;
+    return { key, name, kv, policy, preset, services: [...services], managementServices };
   });
 }
 

@@ -1,5 +1,9 @@
-import { doesNotMatch, equal, match } from "assert/strict";
+import { deepEqual, doesNotMatch, equal, match, ok } from "assert/strict";
+import { queryHiddenFolders } from "../../cli/health/applications/hidden-folders";
+import { buildAppRules, listAppServices } from "../../lib/consul/acl/applications";
 import { cacheMetricsPath, cachePort } from "../../lib/node-cache/config";
+import type { PlainSettings } from "../../settings";
+import { apps } from "../../settings/blocks/apps";
 import { describeSpringGateway } from "../support/clients/containers";
 import { eventually } from "../support/harness/health";
 import { buildAppEnv, httpGet, Pod, resolvePodEnv } from "../support/local/app-pod";
@@ -7,7 +11,7 @@ import { useCluster } from "../support/local/cluster";
 import { useCleanups } from "../support/runner/cleanup";
 import { buildExampleOrSkip } from "../support/runner/tools";
 import { requireMachines } from "../support/system/machines-available";
-import { callCache, startCache } from "../support/system/node-cache";
+import { callCache, RunningCache, startCache } from "../support/system/node-cache";
 
 describe("a Spring service on WebFlux", function () {
   this.timeout("30m"); // Consul and the service may have to be built first
@@ -29,9 +33,9 @@ describe("a Spring service on WebFlux", function () {
     build = await buildExampleOrSkip(this, "spring-gateway");
   });
 
-  function launch(settings: Record<string, string>): void {
+  function launch(settings: Record<string, string>, token = cluster.managementToken): void {
     const { command, env } = describeSpringGateway(build, address);
-    const placement = { node: cluster.node("agent-1").address, pod: address, token: cluster.managementToken };
+    const placement = { node: cluster.node("agent-1").address, pod: address, token };
     pod = new Pod(command, {
       ...resolvePodEnv(placement, buildAppEnv("gateway", "heartbeat")),
       ...env,
@@ -59,6 +63,73 @@ describe("a Spring service on WebFlux", function () {
     await putKey("gateway/own", "new");
     await cluster.waitFor("its own key is outdated", () => assertProperty("own", "new"), 90);
     doesNotMatch(pod?.logs ?? "", /ReadTimeoutException/);
+  });
+
+  describe("with the profile separator of JHipster", () => {
+    const settings = {
+      SPRING_CONFIG_IMPORT: "consul:",
+      SPRING_PROFILES_ACTIVE: "live",
+      SPRING_CLOUD_CONSUL_CONFIG_PROFILESEPARATOR: "-",
+      SPRING_CLOUD_CONSUL_PORT: String(cachePort),
+    };
+    let cache: RunningCache | undefined;
+
+    before(async function () {
+      await requireMachines(this);
+      const host = cluster.node("agent-1").address;
+      cache = await startCache(host, { anyAgentIp: host, maxAgeSeconds: 3600, keyPrefixes: ["config/"] });
+
+      await putKey("gateway/region", "default");
+      await putKey("gateway-live/region", "live");
+      await putKey("application/tier", "default");
+      await putKey("application-live/tier", "live");
+    });
+    after(() => cache?.stop());
+
+    /** Starts the service with the token of an entry of consul:apps. @returns the folders that `status` names */
+    async function launchAs(entry: object): Promise<string[]> {
+      const parsed = apps.parse([{ name: "gateway", ...entry }]);
+      const rules = parsed.flatMap((app) => buildAppRules({ ...app, services: listAppServices(app) }));
+      const api = cluster.api("server-1");
+      const { ID } = await api.put<{ ID: string }>("acl/policy", {
+        Name: crypto.randomUUID(),
+        Rules: rules.join("\n"),
+      });
+      launch(settings, (await api.put<{ SecretID: string }>("acl/token", { Policies: [{ ID }] })).SecretID);
+
+      const stack = { settings: { apps: parsed } as unknown as PlainSettings };
+      const lines = await queryHiddenFolders([stack], cluster.createDirectClient());
+      return lines.map((line) => /add "(.+?)" to its kv\.read/.exec(line)?.[1] ?? line);
+    }
+
+    it("does not start with the preset alone, and starts with the folders that status names", async () => {
+      const read = await launchAs({ preset: "spring" });
+      await eventually(
+        "it has neither started nor exited",
+        () => ok(pod && (pod.starts > 1 || pod.logs.includes("Started App"))),
+        300,
+      );
+      await pod?.stop("SIGKILL");
+
+      doesNotMatch(pod?.logs ?? "", /Started App/);
+      match(cache?.readLog() ?? "", /a read of "config\/(application|gateway)-live\/"/);
+      deepEqual(read, ["config/application-live/", "config/gateway-live/"]);
+
+      deepEqual(await launchAs({ preset: "spring", kv: { read } }), []);
+      await waitUntilStarted();
+      for (const name of ["region", "tier"])
+        await cluster.waitFor(`${name} is wrong`, () => assertProperty(name, "live"));
+    });
+
+    it("starts without the shared folders if it may not read them", async () => {
+      deepEqual(
+        await launchAs({ services: ["gateway"], kv: { read: ["config/gateway/", "config/gateway-live/"] } }),
+        [],
+      );
+
+      await waitUntilStarted();
+      await cluster.waitFor("the region is wrong", () => assertProperty("region", "live"));
+    });
   });
 
   it("starts with a stored folder while the servers hang, and then gets the write that the folder lacked", async function () {

@@ -1,4 +1,5 @@
 import { deepEqual, match, ok } from "assert/strict";
+import type { AddOnHealth } from "../../../../../cli/health/add-ons/add-ons";
 import { inspectCachePods, isStarting } from "../../../../../cli/health/add-ons/cache";
 import type { AgentPod } from "../../../../../lib/update/agents/pod-status";
 import type { KubernetesApi } from "../../../../../lib/kubernetes/api";
@@ -32,6 +33,8 @@ describe("the cache, while nodes come and go", () => {
     readonly current: number;
     /** A node whose pod the autoscaler is evicting. */
     readonly draining?: string;
+    /** What the API server gets from a pod. */
+    readonly getMetrics?: (pod: string) => string;
   }
 
   const now = new Date(0).toISOString();
@@ -53,9 +56,12 @@ describe("the cache, while nodes come and go", () => {
   }
 
   /** The cluster changes to `later` after it has been read once. */
-  async function findProblems(first: Cluster, later = first): Promise<readonly string[]> {
+  function inspect(first: Cluster, later = first): Promise<AddOnHealth> {
     let cluster = first;
     const api: KubernetesApi = (_method, path) => {
+      const pod = /pods\/(.+):8510\/proxy\/metrics$/.exec(path)?.[1];
+      if (pod !== undefined) return Promise.try(() => ({ body: cluster.getMetrics?.(pod) ?? "", time: 0 }));
+
       let body: object = { metadata: {}, items: listItems(path, cluster) };
       if (path.includes("/daemonsets/")) {
         const counts = { desiredNumberScheduled: cluster.desired, currentNumberScheduled: cluster.current };
@@ -68,8 +74,42 @@ describe("the cache, while nodes come and go", () => {
       }
       return Promise.resolve({ body: JSON.stringify(body), time: 0 });
     };
-    return (await inspectCachePods(api, { namespace: "consul", name: "consul-cache", labels: {} }, 0)).problems;
+    return inspectCachePods(api, { namespace: "consul", name: "consul-cache", labels: {} }, 0);
   }
+
+  const findProblems = async (first: Cluster, later = first) => (await inspect(first, later)).problems;
+
+  it("names the nodes whose cache has lacked CPU within the last hour, and both requests", async () => {
+    const ages: Record<string, number> = { busy: 0, earlier: 3600, yesterday: 3601 };
+    const nodes = [...Object.keys(ages), "never"];
+    const getMetrics = (pod: string) =>
+      pod in ages
+        ? `# TYPE consul_cache_overload_age_seconds gauge\nconsul_cache_overload_age_seconds ${ages[pod]}\n`
+        : "";
+
+    const { problems, toDo } = await inspect({ nodes, pods: nodes, desired: 4, current: 4, getMetrics });
+
+    deepEqual(problems, []);
+    match(
+      toDo.join("\n"),
+      /^the cache has lacked CPU .* on busy, earlier, and .* agents\.cache\.resources\.requests\.cpu and agents\.resources\.requests\.cpu .*$/,
+    );
+  });
+
+  it("says that it cannot tell if the API server cannot reach the caches, without trying each", async () => {
+    const nodes = Array.from({ length: 200 }, (_, number) => `node-${number}`);
+    let requests = 0;
+    const getMetrics = (): string => {
+      requests++;
+      throw new Error("i/o timeout");
+    };
+
+    const { problems, toDo } = await inspect({ nodes, pods: nodes, desired: 200, current: 200, getMetrics });
+
+    deepEqual(problems, []);
+    match(toDo.join("\n"), /^cannot check whether every cache has enough CPU \(node-0: i\/o timeout.* port 8510 .*$/);
+    ok(requests < 40, `${requests} requests`);
+  });
 
   it("has no problem while the DaemonSet still counts a deleted node", async () => {
     deepEqual(await findProblems({ nodes: ["a"], pods: ["a", "deleted"], desired: 2, current: 2 }), []);
