@@ -21,7 +21,7 @@ import { consulVersion, dnsLabel, duration, flag, integer, list, oneOf, text } f
 /** The schema of all settings. Rules that span several blocks are in rules.ts, and settings that only some stacks require in required.ts. */
 export const schema = z.strictObject({
   environment: oneOf("prod", "staging", "dev", "local").describe(
-    "Deployment environment. `prod` protects ECS instances, disks and the CA key from deletion and replacement.",
+    "Deployment environment. `prod` protects ECS instances, disks and the CA key from deletion and replacement, and requests more CPU for agents and caches.",
   ),
   datacenter: dnsLabel.default("dc1").describe("Name of the Consul datacenter."),
   version: consulVersion
@@ -104,7 +104,7 @@ export const schema = z.strictObject({
       "Applications and their ACL permissions. When you remove the last one, keep an empty list so that its token is revoked. See docs/operations/applications.md.",
     ),
   springDiscovery: springDiscovery.describe(
-    "Required if the stack has an application or a login. Adds variables to the applications' environment that override Spring Cloud Consul's registration and lookup settings. `heartbeat` needs Spring Cloud Consul 3.1.3 or later, and `http-check` needs 2.2 or later. `none` adds no variables. See docs/reference/spring.md.",
+    "Required if the stack has an application or a login. Adds variables to the applications' environment that override Spring Cloud Consul's registration and lookup settings. `heartbeat` needs Spring Cloud Consul 4.0 or later, and `http-check` needs 2.2 or later. `none` adds no variables. See docs/reference/spring.md.",
   ),
   logins: logins
     .optional()

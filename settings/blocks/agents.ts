@@ -2,7 +2,7 @@ import { z } from "zod";
 import { controller } from "./controller";
 import { extraConfig } from "./extra-config";
 import { injection } from "./injection";
-import { image, podMetadata, resources, tolerations } from "./kubernetes-values";
+import { image, parseQuantity, podMetadata, prodCpuRequest, resources, tolerations } from "./kubernetes-values";
 import { localAgents } from "./local";
 import { nodeCache } from "./node-cache";
 import { cloudId, duration, flag, integer, ipv4, list, loopback, text } from "./values";
@@ -46,7 +46,7 @@ const kubernetesAgents = z.strictObject({
     .default("kubernetes")
     .describe("Where the agents run. `kubernetes` runs them as a DaemonSet, one pod per node."),
   image: image.optional().describe("Consul container image. If not set, it is derived from `imageRegistry`."),
-  resources: resources({ cpu: "100m", memory: "128Mi", memoryLimit: "512Mi" }),
+  resources: resources({ cpu: "100m", prodCpu: prodCpuRequest, memory: "128Mi", memoryLimit: "512Mi" }),
   tolerations: tolerations
     .default([{ operator: "Exists" }])
     .describe("Tolerations of the agent pods. The default tolerates all taints, because every node needs an agent."),
@@ -103,6 +103,27 @@ const kubernetesAgents = z.strictObject({
 export const agents = z.discriminatedUnion("platform", [kubernetesAgents, localAgents], {
   error: "must specify a platform: kubernetes or local",
 });
+
+type Agents = z.output<typeof agents>;
+type AgentsInput = z.input<typeof kubernetesAgents>;
+type Resources = z.output<typeof kubernetesAgents>["resources"];
+
+/** Raises the CPU requests that the input does not set, as far as their limits allow. */
+export function applyProdCpuRequests(parsed: Agents, input: unknown): Agents {
+  if (parsed.platform !== "kubernetes") return parsed;
+
+  function raise({ requests, limits }: Resources, given: AgentsInput["resources"]): Resources {
+    if (given?.requests?.cpu !== undefined) return { requests, limits };
+
+    const { cpu: limit = prodCpuRequest } = limits;
+    const cpu = parseQuantity(limit) < parseQuantity(prodCpuRequest) ? limit : prodCpuRequest;
+    return { requests: { ...requests, cpu }, limits };
+  }
+
+  const given = input as AgentsInput;
+  const cache = { ...parsed.cache, resources: raise(parsed.cache.resources, given.cache?.resources) };
+  return { ...parsed, resources: raise(parsed.resources, given.resources), cache };
+}
 
 export const machines = z.strictObject({
   dns: flag

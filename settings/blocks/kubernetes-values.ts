@@ -123,8 +123,13 @@ export const podMetadata = (pods: string) => ({
   podAnnotations: podAnnotations.default({}).describe(`Annotations to add to ${pods}.`),
 });
 
+/** For the agent, and for its cache: enough for 60 pods that call ten services each (docs/operations/sizing.md). */
+export const prodCpuRequest = "200m";
+
 interface ResourceDefaults {
   readonly cpu: string;
+  /** Only for the description: `applyProdCpuRequests` sets it. */
+  readonly prodCpu?: string;
   readonly memory: string;
   readonly memoryLimit: string;
   /** Whether the component lowers the CPU request to the limit. */
@@ -136,7 +141,11 @@ export const resources = (defaults: ResourceDefaults) =>
     .strictObject({
       requests: z
         .strictObject({
-          cpu: cpus.prefault(defaults.cpu).describe("CPU request of the container."),
+          cpu: cpus
+            .prefault(defaults.cpu)
+            .describe(
+              `CPU request of the container.${defaults.prodCpu ? ` In \`prod\`, the default is ${defaults.prodCpu}.` : ""}`,
+            ),
           memory: bytes("256Mi").prefault(defaults.memory).describe("Memory request of the container."),
         })
         .prefault({})

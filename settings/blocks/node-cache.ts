@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { defaultCacheImage } from "../../lib/node-cache/config";
-import { image, resources } from "./kubernetes-values";
+import { image, prodCpuRequest, resources } from "./kubernetes-values";
 import { duration, flag, kvPrefix, list, parseDuration } from "./values";
 
 const expectedMaxAge = "a duration from 1s to 168h, such as 30m";
@@ -35,6 +35,7 @@ export const nodeCache = z
     keyPrefixes: keyPrefixes.default(["config/"]).describe("KV prefixes whose reads may get an old answer."),
     resources: resources({
       cpu: defaultCacheCpuRequest,
+      prodCpu: prodCpuRequest,
       memory: "32Mi",
       memoryLimit: "512Mi",
       lowersCpuRequest: true,

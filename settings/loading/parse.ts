@@ -1,6 +1,7 @@
 import { mergeConfig } from "../../lib/consul/config/tree";
 import { buildCheckOutputOverrides } from "../../lib/consul/config/node-config";
 import { getMigrationOverrides } from "../../lib/consul/migration/compatibility";
+import { applyProdCpuRequests } from "../blocks/agents";
 import { defaultDrainSeconds } from "../blocks/apps";
 import { dns } from "../blocks/cluster";
 import { rejectIneffectiveSettings } from "./ineffective";
@@ -57,13 +58,16 @@ function parseWithRules(
   if (missing.length > 0) throw new SettingsError(missing);
 
   const protect = data.servers?.platform === "ecs" ? data.servers.protect : undefined;
+  const isProd = data.environment === "prod";
+  const settings = isProd && data.agents ? { ...data, agents: applyProdCpuRequests(data.agents, input.agents) } : data;
+
   return deepFreeze({
-    ...data,
-    ...applyMigrationConfig(data),
+    ...settings,
+    ...applyMigrationConfig(settings),
     ...omitPodSettings(data),
     backups: data.backups?.enabled ? data.backups : undefined,
     dns: data.dns ?? dns.parse({}),
-    protect: protect ?? data.environment === "prod",
+    protect: protect ?? isProd,
     region,
   });
 }

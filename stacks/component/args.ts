@@ -4,7 +4,7 @@ import type * as pulumi from "@pulumi/pulumi";
 
 export interface ConsulClusterArgs {
   /**
-   * Deployment environment. `prod` protects ECS instances, disks and the CA key from deletion and replacement.
+   * Deployment environment. `prod` protects ECS instances, disks and the CA key from deletion and replacement, and requests more CPU for agents and caches.
    */
   environment: "prod" | "staging" | "dev" | "local";
   /**
@@ -671,7 +671,7 @@ export interface ConsulClusterArgs {
        */
       requests?: {
         /**
-         * CPU request of the container. Default: "100m".
+         * CPU request of the container. In `prod`, the default is 200m. Default: "100m".
          */
         cpu?: number | string;
         /**
@@ -757,7 +757,7 @@ export interface ConsulClusterArgs {
        */
       advertise?: boolean;
       /**
-       * The official nginx image or a copy of it, not a `slim` variant. Default: "docker.io/library/nginx:1.30.8-alpine".
+       * The official nginx image or a copy of it, not a `slim` variant. Default: "docker.io/library/nginx:1.30.9-alpine".
        */
       image?: pulumi.Input<string>;
       /**
@@ -777,7 +777,7 @@ export interface ConsulClusterArgs {
          */
         requests?: {
           /**
-           * CPU request of the container. Default: "100m".
+           * CPU request of the container. In `prod`, the default is 200m. Default: "100m".
            */
           cpu?: number | string;
           /**
@@ -1007,7 +1007,7 @@ export interface ConsulClusterArgs {
     revokeOldToken?: boolean;
   }[];
   /**
-   * Required if the stack has an application or a login. Adds variables to the applications' environment that override Spring Cloud Consul's registration and lookup settings. `heartbeat` needs Spring Cloud Consul 3.1.3 or later, and `http-check` needs 2.2 or later. `none` adds no variables. See docs/reference/spring.md.
+   * Required if the stack has an application or a login. Adds variables to the applications' environment that override Spring Cloud Consul's registration and lookup settings. `heartbeat` needs Spring Cloud Consul 4.0 or later, and `http-check` needs 2.2 or later. `none` adds no variables. See docs/reference/spring.md.
    */
   springDiscovery?: "heartbeat" | "http-check" | "none";
   /**

@@ -3,6 +3,7 @@
 import { findObject, listObjects } from "../../../../lib/kubernetes/read";
 import { hasPodEnded } from "../../../../lib/kubernetes/pod";
 import { cacheName } from "../../../../lib/node-cache/config";
+import { formatNames } from "../../../../lib/util/names";
 import { fail, Finding, hasFailure, ok, unknown, warn } from "../../../report/finding";
 import { requireSettings } from "../context";
 import { KubernetesContext, orAdvisory, unique } from "../kubernetes-context";
@@ -122,7 +123,9 @@ function checkWorkload(workload: Workload, priority: number, cluster: Cluster): 
     // A cordon or a taint keeps only new pods away.
     const keepsPod = occupants.some(isOwn) && !shortage && !findObstacle(workload, { ...node, taints: [] });
     const obstacle = findObstacle(workload, node);
-    return { node, keepsPod, reason: obstacle ?? shortage, isOnlyFull: !obstacle && shortage !== undefined };
+    const others = combine(occupants.filter((occupant) => !isOwn(occupant)).map(({ requests }) => requests));
+    const preempts = !obstacle && findShortage(workload, node, others) !== undefined;
+    return { node, keepsPod, preempts, reason: obstacle ?? shortage, isOnlyFull: !obstacle && shortage !== undefined };
   });
 
   // Each server needs a host of its own.
@@ -132,8 +135,13 @@ function checkWorkload(workload: Workload, priority: number, cluster: Cluster): 
 
   if (available >= needed) {
     const full = verdicts.filter(({ isOnlyFull }) => isOnlyFull);
-    if (object.kind !== "DaemonSet" || full.length === 0) return undefined;
-    return warn(`some nodes cannot run ${subject}${formatReasons(full)}`, fix);
+    if (object.kind !== "DaemonSet") return undefined;
+    if (full.length > 0) return warn(`some nodes cannot run ${subject}${formatReasons(full)}`, fix);
+
+    // `checkCacheUpdate` names the cache's nodes.
+    const tight = verdicts.filter(({ preempts }) => preempts);
+    if (tight.length === 0 || object.name === cacheName) return undefined;
+    return warn(`the requests of ${subject} will preempt pods with a lower priority on ${formatNodes(tight)}`, fix);
   }
 
   const message =
@@ -153,14 +161,16 @@ function checkCacheUpdate(cache: Workload, { nodes, occupants, running }: Cluste
   const verdicts = nodes
     .filter((node) => occupants.get(node.name)?.some(({ owner }) => owner === cache))
     .map((node) => ({
+      node,
       reason: findShortageBeside(node, occupants.get(node.name)) ?? findShortageBeside(node, running.get(node.name)),
     }));
-  if (verdicts.every(({ reason }) => reason === undefined)) return [];
+  const tight = verdicts.filter(({ reason }) => reason !== undefined);
+  if (tight.length === 0) return [];
 
   return [
     warn(
       "each update of the cache starts a second pod on every node, and will preempt pods with a lower priority " +
-        `on the nodes that lack room for it${formatReasons(verdicts)}`,
+        `on the nodes that lack room for it (${formatNodes(tight)})${formatReasons(tight)}`,
       "Keep the requests of one cache pod (agents.cache.resources) free on every node",
     ),
   ];
@@ -168,6 +178,10 @@ function checkCacheUpdate(cache: Workload, { nodes, occupants, running }: Cluste
 
 function countHosts(verdicts: readonly { readonly node: Node }[]): number {
   return unique(verdicts.map(({ node }) => node.labels["kubernetes.io/hostname"] ?? node.name)).length;
+}
+
+function formatNodes(verdicts: readonly { readonly node: Node }[]): string {
+  return formatNames(verdicts.map(({ node }) => node.name));
 }
 
 /** For example ": 1 cordoned, 2 with too little memory". */
