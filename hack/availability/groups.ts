@@ -13,7 +13,7 @@ const groups: Readonly<Record<string, readonly string[]>> = {
     "That agent cannot reach any server",
     "An agent loses its registrations",
     "An agent loses its registrations, and the pods have the hooks",
-    "A node's applications use all its CPU, and send 100 lookups a second",
+    "A node's CPU is saturated, and its 60 pods call ten services each",
     "A node's cache crashes",
     "A node's cache hangs",
   ],

@@ -114,7 +114,7 @@ function describeLastingFault({ missingSeconds, deadSeconds }: Figures): string 
 
 /** Formats the manual's tables: the traffic lost in each event, worst first, beside the hand-built deployment's. */
 export function formatSummary(rows: readonly Row[]): string {
-  const worstFirst = [...rows].sort((a, b) => getSecondsLost(b) - getSecondsLost(a));
+  const worstFirst = rows.filter((row) => !isUneventful(row)).sort((a, b) => getSecondsLost(b) - getSecondsLost(a));
 
   const sections = headings.flatMap((heading) => {
     const cells = worstFirst
@@ -124,7 +124,16 @@ export function formatSummary(rows: readonly Row[]): string {
 
     return `## ${heading}\n\n${formatMarkdownTable(["Event", "Traffic lost", "Hand-built"], cells)}`;
   });
-  return sections.join("\n\n");
+
+  const omitted = rows.length - worstFirst.length;
+  const rest = `In ${omitted} more events, which have no hand-built comparison, no call failed. [availability.json](availability.json) lists them.`;
+  return [...(omitted > 0 ? [rest] : []), ...sections].join("\n\n");
+}
+
+/** Whether its row would only say that no call has failed. */
+function isUneventful(row: Row): boolean {
+  const isClean = row.result?.hasRecovered === true && listMissedTargets(row, "result").length === 0;
+  return isClean && getSecondsLost(row) === 0 && row.baseline === undefined;
 }
 
 /** Formats the manual's table of how soon a dead instance leaves discovery. */

@@ -12,7 +12,7 @@ import type { Progress } from "../../cli/tools/progress";
 import { formatCatalog, selectEntries } from "../catalog";
 import { ReportSection, writeReport } from "../html-report";
 import { plotLeaderFailure, plotServicePropagation } from "../pictures/plots";
-import { benchmarkCache } from "./cache";
+import { benchmarkCpuUsage, benchmarkLargeNode, benchmarkOverloadedNode, benchmarkUsualNode } from "./cache";
 import { benchmarkKeyReads } from "./cache/key-reads";
 import { benchmarkCommands } from "./commands";
 import { benchmarkController } from "./controller";
@@ -100,8 +100,20 @@ const benchmarks: Readonly<Record<string, Benchmark>> = {
     run: async () => ({ text: await benchmarkController(progress) }),
   },
   cache: {
-    title: "the node-local cache and its agent under load, on a node with one core",
-    run: withConsul(async (binary) => ({ text: await benchmarkCache(binary, progress) })),
+    title: "a saturated node with 60 Spring pods, and the requests of `prod`",
+    run: withConsul(async (binary, commit) => ({ text: await benchmarkUsualNode(binary, progress, commit) })),
+  },
+  "cache-large": {
+    title: "a saturated node with 100 Spring pods, and the requests that the manual advises",
+    run: withConsul(async (binary, commit) => ({ text: await benchmarkLargeNode(binary, progress, commit) })),
+  },
+  "cache-overload": {
+    title: "a saturated node with 60 Spring pods, and requests that are too low",
+    run: withConsul(async (binary, commit) => ({ text: await benchmarkOverloadedNode(binary, progress, commit) })),
+  },
+  "cache-cpu": {
+    title: "the CPU that Spring pods take from the cache, the agent and the server",
+    run: withConsul(async (binary, commit) => ({ text: await benchmarkCpuUsage(binary, progress, commit) })),
   },
   "cache-keys": {
     title: "reads of keys through the node-local cache, with and without quorum",

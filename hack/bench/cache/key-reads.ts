@@ -1,21 +1,15 @@
 // What a read of keys costs through the cache. The caches of two commits share one agent, and take turns.
 import assert from "assert/strict";
-import { symlinkSync } from "fs";
-import { join } from "path";
 import { setTimeout as sleep } from "timers/promises";
-import { programDir } from "../../../cli/project/paths";
 import type { Progress } from "../../../cli/tools/progress";
 import { buildCacheFiles, cachePort } from "../../../lib/node-cache/config";
-import { checkOutCommit } from "../../../test/support/engine/project";
 import { listNodeNames } from "../../../test/support/harness/health";
 import { quantile } from "../../../test/support/harness/load";
 import { TestCluster } from "../../../test/support/local/cluster";
 import { callCache, Reply, RunningCache, startCache } from "../../../test/support/system/node-cache";
 import { formatMarkdownTable } from "../markdown";
 import { readCpuSeconds } from "../process-usage";
-import { sendAtRate, tally } from "./traffic";
-
-type BuildFiles = typeof buildCacheFiles;
+import { BuildFiles, loadBuilder } from "./sources";
 
 /** Measures the cache on one port. */
 type Measure = (cluster: TestCluster, port: number) => Promise<number>;
@@ -76,12 +70,6 @@ export async function benchmarkKeyReads(binary: string, progress: Progress, comm
   return `${table}\n\nEach read is of one folder, with \`recurse\`. A pod reads four, at least ${outageSeconds} s after two of three servers were killed.`;
 }
 
-function loadBuilder(commit: string, directory: string): BuildFiles {
-  const source = checkOutCommit(commit, directory);
-  symlinkSync(join(programDir, "node_modules"), join(source, "node_modules"));
-  return (require(join(source, "lib/node-cache/config")) as { buildCacheFiles: BuildFiles }).buildCacheFiles;
-}
-
 function startOnPort(cluster: TestCluster, build: BuildFiles, port: number): Promise<RunningCache> {
   const config = { anyAgentIp: cluster.node("agent-2").address, maxAgeSeconds: 3600, keyPrefixes: ["config/"] };
 
@@ -117,18 +105,29 @@ function measureServerCpu(progress: Progress): Measure {
   return async (cluster, port) => {
     const pids = listNodeNames(cluster, "server").map((server) => cluster.pid(server));
     const readTotal = () => pids.reduce((sum: number, pid) => sum + readCpuSeconds(pid), 0);
-    const send = async () => {
-      const reply = await readFolder(cluster, port, folder).catch(() => undefined);
-      return { ok: reply?.isStale === false, index: "" };
-    };
+    const isCurrent = async () => (await readFolder(cluster, port, folder).catch(() => undefined))?.isStale === false;
 
     const [before, start] = [readTotal(), performance.now()];
-    const { sent, failed } = tally(await sendAtRate(1000, loadSeconds, send));
+    const results = await sendAtRate(1000, loadSeconds, isCurrent);
+    const current = results.filter(Boolean).length;
     progress(
-      `port ${port}: ${sent - failed} of ${sent} current answers in ${Math.round(performance.now() - start)} ms`,
+      `port ${port}: ${current} of ${results.length} current answers in ${Math.round(performance.now() - start)} ms`,
     );
-    return (1_000_000 * (readTotal() - before)) / (sent - failed);
+    return (1_000_000 * (readTotal() - before)) / current;
   };
+}
+
+/** Keeps the rate however slow the responses are. */
+async function sendAtRate<T>(perSecond: number, seconds: number, send: () => Promise<T>): Promise<T[]> {
+  const start = performance.now();
+  const responses: Promise<T>[] = [];
+
+  while (responses.length < perSecond * seconds) {
+    const waitMs = start + (1000 * responses.length) / perSecond - performance.now();
+    if (waitMs > 0) await sleep(waitMs);
+    responses.push(send());
+  }
+  return Promise.all(responses);
 }
 
 async function loseQuorum(cluster: TestCluster): Promise<void> {

@@ -105,17 +105,22 @@ export function buildPendingPod(options: WorkloadOptions, nodeName: string): obj
   };
 }
 
-/** A pod that saturates a node, with the CPU request of five applications. */
-export function buildBusyPod(options: WorkloadOptions, nodeName: string): object {
+/** A pod that saturates a node, with the CPU request of five applications. @param args of pods/busy.js */
+export function buildBusyPod(options: WorkloadOptions, nodeName: string, args: readonly number[]): object {
   const container = {
     name: "busy",
     image: images.node,
-    command: ["node", "/workload/busy.js"],
+    command: ["node", "/workload/busy.js", ...args.map(String)],
     env: buildAccess("orders", options).environment,
     resources: { requests: { cpu: "1" } },
   };
   const metadata = { name: "busy", namespace: appNamespace };
-  return { apiVersion: "v1", kind: "Pod", metadata, spec: { nodeName, containers: [container] } };
+  return {
+    apiVersion: "v1",
+    kind: "Pod",
+    metadata,
+    spec: { nodeName, restartPolicy: "Never", containers: [container] },
+  };
 }
 
 /** Runs a script of pods/ in one of the probes' pods. @returns its output */

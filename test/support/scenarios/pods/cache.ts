@@ -1,11 +1,10 @@
 /** What the node-local cache costs: its own failures, and latency. */
-import { setTimeout as sleep } from "timers/promises";
 import { cacheName } from "../../../../lib/node-cache/config";
 import { KubeNode } from "../../e2e/node";
 import { consulNamespace, Testbed } from "../../e2e/testbed";
 import { appNamespace, buildBusyPod, runInProbe } from "../../e2e/workload";
 import { quantile } from "../../harness/load";
-import { countRestarts } from "./faults";
+import { countRestarts, listAgentPods } from "./faults";
 import { ClusterEvent, expectLocalImpact, expectNoImpact, timeUntil } from "./scenario";
 
 const hasCache = ({ deployment }: Testbed): boolean => deployment.cache !== undefined;
@@ -36,18 +35,41 @@ export const cacheUpdate: ClusterEvent = {
   targets: expectNoImpact,
 };
 
+/** The output of pods/busy.js. */
+interface BusyLookups {
+  readonly answers: number;
+  readonly failed: number;
+  readonly old: number;
+}
+
+const busyLoad = { pods: 60, services: 10, seconds: 60 };
+
 export const busyNode: ClusterEvent = {
-  name: "A node's applications use all its CPU, and send 100 lookups a second",
+  name: "A node's CPU is saturated, and its 60 pods call ten services each",
+  appliesTo: hasCache,
   async inject(testbed) {
     const { deployment, kubectl, nodes } = testbed;
+    const onBusyPod = (verb: string, ...args: string[]) => kubectl.run([verb, "-n", appNamespace, "pod/busy", ...args]);
 
     const { agents, caches } = await countRestarts(testbed, async () => {
-      await kubectl.apply(buildBusyPod(deployment, nodes[1].name));
-      await kubectl.run(["wait", "-n", appNamespace, "pod/busy", "--for=condition=Ready", "--timeout=300s"]);
-      await sleep(60_000);
-      await kubectl.run(["delete", "pod/busy", "-n", appNamespace, "--now"]);
+      await kubectl.apply(buildBusyPod(deployment, nodes[1].name, Object.values(busyLoad)));
+      await onBusyPod("wait", "--for=jsonpath={.status.phase}=Succeeded", "--timeout=400s");
     });
-    return { targets: { "nothing restarts": agents + caches === 0 } };
+    const { answers, failed, old } = JSON.parse(await onBusyPod("logs")) as BusyLookups;
+    await onBusyPod("delete", "--now");
+
+    const agent = (await listAgentPods(testbed)).find(({ spec }) => spec?.nodeName === nodes[1].name);
+    const log = await kubectl.run(["logs", "-n", consulNamespace, String(agent?.metadata?.name)]);
+    const expired = new Set(log.match(/missed TTL.*busy-\d+/g)).size;
+
+    return {
+      note: `the node's pods got ${Math.round(answers / busyLoad.seconds)} answers a second, ${Math.round((100 * old) / answers)}% of them old`,
+      targets: {
+        "nothing restarts": agents + caches === 0,
+        "no heartbeat expires": expired === 0,
+        "every lookup of the busy pods succeeds": failed === 0,
+      },
+    };
   },
   targets: expectNoImpact,
 };

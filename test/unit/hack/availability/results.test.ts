@@ -66,7 +66,8 @@ describe("availability results", () => {
       figures: { ...met.figures, failedCalls, samples },
     });
     const summary = formatSummary([
-      { event: "A new event", result: measure(0, 3000) },
+      { event: "A new event", result: measure(0, 3000), baseline: measure(0, 10) },
+      { event: "Cache rollout", result: measure(0, 20) },
       { event: "A node's cache crashes", result: measure(1, 2) },
       { event: "A node's cache hangs", result: measure(60, 3000) },
     ]);
@@ -77,7 +78,9 @@ describe("availability results", () => {
       "0.2 s (1 of 2)",
       "## Other events",
       "0 s (0 of 3000)",
+      "0 s (0 of 10)",
     ]);
+    match(summary, /^In 1 more events?, .* no call failed/);
   });
 
   it("say what stays wrong after an event, because no call need fail", () => {
