@@ -405,32 +405,16 @@ tests:
               action: "Restart ECS servers that have run since before host metrics were enabled, or scrape another source"
               runbook_url: docs/runbooks/disk-full.md#restore-disk-metrics
 
-  - name: ConsulPeeringUnhealthy ignores the placeholder, a former leader and the old ID of a peering
+  # Consul reports 0 on the dialer of a working peering (docs/contributing/assumptions/consul.md).
+  - name: no alert relies on consul_peering_healthy
     interval: 1m
     input_series:
       - series: 'consul_server_isLeader{instance="a", consul_datacenter="dc1"}'
         values: "1x30"
-      - series: 'consul_server_isLeader{instance="b", consul_datacenter="dc1"}'
+      - series: 'consul_peering_healthy{instance="a", consul_datacenter="dc1", peer_name="dc2", peer_id="id"}'
         values: "0x30"
-      - series: 'consul_peering_healthy{instance="a", consul_datacenter="dc1"}'
-        values: "0x30"
-      - series: 'consul_peering_healthy{instance="a", consul_datacenter="dc1", peer_name="dc2", peer_id="old"}'
-        values: "0x30"
-      - series: 'consul_peering_healthy{instance="a", consul_datacenter="dc1", peer_name="dc2", peer_id="new"}'
-        values: "1x10 0x20"
-      - series: 'consul_peering_healthy{instance="b", consul_datacenter="dc1", peer_name="dc2", peer_id="new"}'
-        values: "1x30"
-    alert_rule_test:
-      - { eval_time: 10m, alertname: ConsulPeeringUnhealthy, exp_alerts: [] }
-      - { eval_time: 15m, alertname: ConsulPeeringUnhealthy, exp_alerts: [] }
-      - eval_time: 17m
-        alertname: ConsulPeeringUnhealthy
-        exp_alerts:
-          - exp_labels: { consul_datacenter: dc1, peer_name: dc2, severity: warning }
-            exp_annotations:
-              summary: "Consul datacenter dc1 is disconnected from its peer dc2"
-              action: "Instances imported from the peer are no longer updated, and are served even if they are dead. Run `consul-alicloud status`"
-              runbook_url: docs/runbooks/peering-unhealthy.md
+    promql_expr_test:
+      - { expr: 'ALERTS{peer_name="dc2"}', eval_time: 30m, exp_samples: [] }
 
   - name: the cache alerts ignore a short outage and answers from other agents
     interval: 1m
@@ -445,6 +429,8 @@ tests:
         values: "0 10 20x11 30+10x26"
       - series: 'consul_cache_lookups_total{source="other", instance="c", consul_datacenter="dc1"}'
         values: "0+10x40"
+      - series: 'consul_cache_lookups_total{source="overload", instance="d", consul_datacenter="dc1"}'
+        values: "0 10 20x11 30+10x26"
     alert_rule_test:
       - { eval_time: 2m, alertname: ConsulCacheMissing, exp_alerts: [] }
       - eval_time: 35m
@@ -463,6 +449,15 @@ tests:
             exp_annotations:
               summary: "Consul cache a is serving old answers, which may list dead instances"
               action: "Run `consul-alicloud status` to check the servers and that node's agent"
+              runbook_url: docs/runbooks/agents-missing.md#repair-the-node-local-cache
+      - { eval_time: 2m, alertname: ConsulCacheLacksCpu, exp_alerts: [] }
+      - eval_time: 35m
+        alertname: ConsulCacheLacksCpu
+        exp_alerts:
+          - exp_labels: { consul_datacenter: dc1, instance: d, severity: warning }
+            exp_annotations:
+              summary: "Consul cache d lacks CPU, and answers lookups from its store. Heartbeats on its node can expire"
+              action: "Raise agents.cache.resources.requests.cpu and agents.resources.requests.cpu"
               runbook_url: docs/runbooks/agents-missing.md#repair-the-node-local-cache
       - { eval_time: 2m, alertname: ConsulCacheLookupsFailing, exp_alerts: [] }
       - eval_time: 35m

@@ -237,6 +237,15 @@ groups:
           action: "Run `consul-alicloud status` to check the servers and that node's agent"
           runbook_url: docs/runbooks/agents-missing.md#repair-the-node-local-cache
 
+      - alert: ConsulCacheLacksCpu
+        expr: max by (consul_datacenter, instance) (rate(consul_cache_lookups_total{source="overload"}[2m])) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Consul cache {{ $labels.instance }} lacks CPU, and answers lookups from its store. Heartbeats on its node can expire"
+          action: "Raise agents.cache.resources.requests.cpu and agents.resources.requests.cpu"
+          runbook_url: docs/runbooks/agents-missing.md#repair-the-node-local-cache
+
       - alert: ConsulCacheLookupsFailing
         expr: max by (consul_datacenter, instance) (rate(consul_cache_lookups_total{source="failed"}[2m])) > 0
         for: 5m
@@ -291,6 +300,7 @@ groups:
           action: "Run `consul-alicloud status` for the cause and its fix"
           runbook_url: docs/runbooks/pods-not-ready.md#repair-the-controller
 
+      # It does not tell pods apart, so it also fires if a long rollout always has one waiting.
       - alert: ConsulControllerPodsWaiting
         expr: max by (consul_datacenter) (consul_controller_waiting_pods) > 0
         for: 15m
@@ -321,18 +331,3 @@ groups:
           summary: "No snapshot has been recorded for Consul datacenter {{ $labels.consul_datacenter }}"
           action: "Read the log of the consul-snapshot unit on the leader with `consul-alicloud logs`, or the log of the consul-snapshot CronJob"
           runbook_url: docs/runbooks/snapshots-failing.md
-
-  # Every server also exports this metric without labels, as 0. A former leader keeps its last values, and so does the
-  # old ID of a peering that was created again.
-  - name: consul-peering
-    rules:
-      - alert: ConsulPeeringUnhealthy
-        expr: >-
-          max by (consul_datacenter, peer_name)
-          (consul_peering_healthy{peer_name!=""} and on (instance) consul_server_isLeader == 1) == 0
-        for: 5m
-        labels: { severity: warning }
-        annotations:
-          summary: "Consul datacenter {{ $labels.consul_datacenter }} is disconnected from its peer {{ $labels.peer_name }}"
-          action: "Instances imported from the peer are no longer updated, and are served even if they are dead. Run `consul-alicloud status`"
-          runbook_url: docs/runbooks/peering-unhealthy.md
