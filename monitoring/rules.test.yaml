@@ -413,6 +413,7 @@ tests:
         values: "1x30"
       - series: 'consul_peering_healthy{instance="a", consul_datacenter="dc1", peer_name="dc2", peer_id="id"}'
         values: "0x30"
+    alert_rule_test: []
     promql_expr_test:
       - { expr: 'ALERTS{peer_name="dc2"}', eval_time: 30m, exp_samples: [] }
 
