@@ -43,17 +43,25 @@ overwrite_token() {
   send PUT "acl/token/$accessor" "$work/update"
 }
 
-# Sends WORK/requests, which has a method, a path and a body on each line. It is safe to repeat.
+# reconcile ACTION: sends WORK/requests, which has a method, a path and a body on each line. WORK/sent has a line for
+# each request that was sent. Repeating those would bring back a token that someone has deleted since.
 reconcile() {
+  : >>"$work/sent"
+  tail -n "+$(($(wc -l <"$work/sent") + 1))" "$work/requests" >"$work/remaining"
   while IFS=$tab read -r method path body; do
     printf %s "$body" >"$work/body"
-    send "$method" "$path" "$work/body"
+    # The command that resumes has a lock of its own.
+    case "$1 $body" in
+      'resume '*'"Key":"consul-operation/'*) response=' 200' ;;
+      *) send "$method" "$path" "$work/body" ;;
+    esac
     case "$path $response" in 'acl/token '*'already in use'*) overwrite_token ;; esac
     case $response in
       *' 200' | *' 404' | *'already exists'* | *'not found'*) ;;
       *) echo "rejected $method $path: status ${response##* }" ;;
     esac
-  done <"$work/requests"
+    echo >>"$work/sent"
+  done <"$work/remaining"
 }
 
 # get_stage: prints this run's stage according to the restore record, `written` if it has none, or `absent`.
@@ -115,7 +123,7 @@ case $1 in
     [ "$stage" != starting ] || fail "Consul did not restore the snapshot: $result"
 
     # Nothing may be written to a closed pipe before the end.
-    reconcile >"$work/output"
+    reconcile apply >"$work/output"
     replay_tokens >>"$work/output"
     cat "$work/output" || :
     rm -rf "$work"
@@ -128,7 +136,7 @@ case $1 in
       done
       if [ -e "$work/started" ]; then
         stage=$(get_stage)
-        case $stage in reconciling) reconcile ;; esac
+        case $stage in reconciling) reconcile resume ;; esac
         case $stage in reconciling | written) replay_tokens ;; esac
       fi
       rm -rf "$work"

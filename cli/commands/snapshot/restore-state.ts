@@ -94,6 +94,7 @@ async function restoreState(
 
     if ("problem" in result) {
       const problem = `${leader.name}: ${result.problem}`;
+      await replaceLostRecord(context, pending);
       const record = result.ran ? parsePendingRestore((await waitForCluster(context)).pendingRestore) : undefined;
       if (record?.run === pending.run && record.stage === "starting") return giveUp(problem);
       throw new Error(`${problem}. Run the command again to resume the restore`);
@@ -103,6 +104,15 @@ async function restoreState(
   }
 
   return giveUp("ACL policies or roles keep changing. Stop what changes them first");
+}
+
+/**
+ * Consul's restore removes the record, and the leader may have died before it wrote it again. The next run would then
+ * take the snapshot's tokens and CA for the current ones. A record that exists stays.
+ */
+async function replaceLostRecord({ consul }: SnapshotContext, pending: PendingRestore): Promise<void> {
+  const request = putPendingRestore({ ...pending, stage: "reconciling" });
+  await consul.send([{ ...request, path: `${request.path}?cas=0` }]).catch(() => undefined);
 }
 
 /** Reads the present once more, and stores the requests that bring it back on the leader. */
