@@ -62,6 +62,16 @@ export function findRelatedStacksWithEsc(projectDir: string, stack: string, sett
     .map(({ name }) => name);
 }
 
+/** The stacks whose stack files declare a contents folder. */
+export function findStacksWithFolder(projectDir: string, folder: string): string[] {
+  const isFolder = ({ contents }: Pick<OtherStack, "contents">): boolean =>
+    contents !== undefined && resolve(projectDir, contents) === resolve(folder);
+
+  return listOtherStacks(projectDir, "")
+    .filter((stack) => [stack, ...(stack.apps ?? [])].some(isFolder))
+    .map(({ name }) => name);
+}
+
 function listOtherStacks(projectDir: string, stack: string): OtherStack[] {
   const directory = findStackConfigDir(projectDir);
   if (!existsSync(directory)) return [];

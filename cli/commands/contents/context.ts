@@ -2,7 +2,7 @@
 // selection of them from the command line.
 
 import { existsSync } from "fs";
-import { join, relative, resolve, sep } from "path";
+import { join, relative, resolve } from "path";
 import type { ConsulClient } from "../../../lib/consul/api/client";
 import {
   configuredFolders,
@@ -71,15 +71,11 @@ export function loadFolders(stack: Stack, folder: string | undefined, isPull: bo
 }
 
 /**
- * Catches a PATH that was read as a FOLDER, because it lacks `kv/` or has something before it. `pull` would copy the
- * whole store into a directory of that name.
+ * Catches a PATH that was read as a FOLDER, because it lacks `kv/`. `pull` would copy the whole store into a directory
+ * of that name.
  */
 function checkFolderArgument(argument: string, configured: readonly FolderSource[]): void {
   for (const { directory } of configured) {
-    if (resolve(argument).startsWith(directory + sep)) {
-      throw new Error(`a PATH is relative to its folder. Did you mean ${relative(directory, argument)}?`);
-    }
-
     const suggestion = [join(argument), join("kv", argument)].find((path) => existsSync(join(directory, path)));
     if (!existsSync(argument) && suggestion !== undefined) {
       throw new Error(`${argument} is not a folder. Did you mean ${suggestion}?`);

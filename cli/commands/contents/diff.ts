@@ -1,23 +1,42 @@
 // `contents diff`: plans a sync and reports it without writing. The plan has one step per item, with what the folder
 // declares, what Consul has (`live`) and its `record` in the ledger.
 
+import type { DesiredState } from "../../../lib/contents/desired";
 import { formatChanges, formatList, toChange } from "../../../lib/contents/format";
 import { pathOf } from "../../../lib/consul/kinds/model";
 import { retryTransient } from "../../../lib/consul/api/retry";
-import { isWrite } from "../../../lib/contents/step";
+import { isWrite, Step } from "../../../lib/contents/step";
 import { planSync } from "../../../lib/contents/sync";
 import { Context, planScope, FolderResult } from "./context";
+import { DirectContext, planKeys } from "./direct-keys";
 import { countUndeclared } from "./undeclared";
 
 /** Reports what a sync would write, keep as a hotfix, or stop at. */
 export async function diff(context: Context, namesOnly: boolean): Promise<FolderResult[]> {
   const { client, desired, selection } = context;
-  const { stack } = desired;
 
   const { steps } = await retryTransient(() => planSync(client, desired, planScope(context)));
   const undeclared = await countUndeclared(context, steps);
   const inConsulOrLedger = steps.filter(({ live, record }) => live ?? record);
   selection.assertMatches([...inConsulOrLedger, ...undeclared]);
+
+  const countIn = (id: string) => undeclared.reduce((sum, group) => sum + (group.folder === id ? group.count : 0), 0);
+  return describeDrift(desired, steps, countIn, namesOnly);
+}
+
+/** Like `diff`, without a stack. */
+export async function diffDirectly(context: DirectContext, namesOnly: boolean): Promise<FolderResult[]> {
+  const steps = await retryTransient(() => planKeys(context, "read"));
+  return describeDrift(context.desired, steps, () => steps.filter(({ declared }) => !declared).length, namesOnly);
+}
+
+function describeDrift(
+  desired: DesiredState,
+  steps: readonly Step[],
+  countOnlyInConsul: (folder: string) => number,
+  namesOnly: boolean,
+): FolderResult[] {
+  const { stack } = desired;
 
   return desired.folders.map(({ id, directory: folder }) => {
     const drift = steps.filter((step) => {
@@ -25,7 +44,7 @@ export async function diff(context: Context, namesOnly: boolean): Promise<Folder
       const differs = isWrite(step) || step.action === "conflict" || step.action === "keep";
       return step.folder === id && isDeclaredOrManaged && differs;
     });
-    const onlyInConsul = undeclared.reduce((sum, group) => sum + (group.folder === id ? group.count : 0), 0);
+    const onlyInConsul = countOnlyInConsul(id);
     const ok = drift.length === 0;
 
     const changes = drift.map((step) => ({
@@ -35,7 +54,7 @@ export async function diff(context: Context, namesOnly: boolean): Promise<Folder
       reason: step.action === "delete" ? "the next sync deletes it" : step.reason,
     }));
     const details = namesOnly
-      ? [formatList(drift.map(pathOf))]
+      ? [formatList(drift.map(pathOf), Infinity)]
       : ["- in the folder, + in Consul", formatChanges(changes, desired.secrets)];
     const lines = ok
       ? [`${stack}: Consul matches ${folder}`]

@@ -27,7 +27,7 @@ export function push(context: Context, prune: boolean, review?: SyncOptions["rev
   return sync(context.client, context.desired, { ...planScope(context), force: true, prune, review, progress });
 }
 
-export function describePush({ desired }: Context, { written, kept }: SyncResult): FolderResult[] {
+export function describePush({ desired }: Pick<Context, "desired">, { written, kept }: SyncResult): FolderResult[] {
   const { stack } = desired;
 
   return desired.folders.map(({ id, directory: folder }) => {
@@ -43,11 +43,12 @@ export function describePush({ desired }: Context, { written, kept }: SyncResult
       status: 0,
       lines: [
         ...(steps.length === 0 ? [`${stack}: nothing to write from ${folder}`] : []),
-        ...formatSection(`${stack}: written:`, createdOrUpdated),
-        ...formatSection(`${stack}: deleted:`, deleted),
+        ...formatSection(`${stack}: written:`, createdOrUpdated, Infinity),
+        ...formatSection(`${stack}: deleted:`, deleted, Infinity),
         ...formatSection(
           "Conflicts that were overridden:",
           overridden.map(({ path, reason }) => `${path}: ${reason}`),
+          Infinity,
         ),
         ...formatKept(notDeleted),
       ],

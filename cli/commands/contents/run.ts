@@ -1,122 +1,155 @@
-// Parses the operands of `contents`, loads the stack and its folders, and runs `pull`, `diff` or `push`.
+// Runs `pull`, `diff` or `push`: on a stack and its folders, or on a folder and the Consul that CONSUL_HTTP_ADDR names.
 
+import { existsSync } from "fs";
+import { configuredFolders, DesiredState } from "../../../lib/contents/desired";
 import { formatSection } from "../../../lib/contents/format";
-import { Deployment, DeploymentOptions, openDeployment } from "../../deployment/deployment";
+import { getNameOfStack } from "../../../lib/util/stack-reference";
+import { findStacksWithFolder } from "../../../settings/loading/related-stacks";
+import { DeploymentOptions, openDeployment } from "../../deployment/deployment";
 import { throwAsUsageError, UsageError } from "../../framework/command";
-import type { PlanOptions } from "../../framework/confirm";
 import { resolveAndPrintStack } from "../../framework/options";
 import { formatOutput, showProgress } from "../../framework/output";
 import { interruptedExitCode, waitForInterrupt } from "../../framework/signals";
+import { resolveEndpoint } from "../../http-api/connection";
+import { describeEndpoint, withConnectionPool } from "../../http-api/http-client";
 import { runOperation } from "../../operation/runner";
-import { listStackNames } from "../../project/stack-file";
+import { projectDir } from "../../project/paths";
+import { loadWithoutStack } from "./check";
 import { Context, loadFolders, FolderResult, mergeResults } from "./context";
-import { diff } from "./diff";
+import { diff, diffDirectly } from "./diff";
+import { createDirectSend } from "./direct-client";
+import { isFolderOperand, isStackOperand, parseTarget, pathHint } from "./operands";
 import { pull } from "./pull";
-import { interrupted, planPush } from "./push-plan";
-import { kindOfPath, select } from "./selection";
+import { interrupted, planDirectPush, planPush, PushOptions } from "./push-plan";
+import { select } from "./selection";
 
 export type Action = "pull" | "diff" | "push";
 
-/** What an action applies to. */
-interface Operands {
-  readonly stack: string | undefined;
-  readonly folder: string | undefined;
-  readonly paths: readonly string[];
-}
-
-type ResolvedTarget = Operands & { readonly stack: string };
-
-export interface ActionOptions extends DeploymentOptions, PlanOptions {
+export interface ActionOptions extends DeploymentOptions, PushOptions {
   readonly stack?: string;
-  readonly json?: boolean;
   readonly names?: boolean;
   readonly overwrite?: boolean;
-  readonly prune?: boolean;
   readonly without?: readonly string[];
 }
 
-const pathHint = "A PATH is relative to the folder and starts with kv, entries, queries or services";
+type Write = (text: string) => void;
+
+const requestTimeoutSeconds = 30;
 
 /** @returns the exit code */
 export async function runAction(
   action: Action,
-  words: readonly string[],
+  operands: readonly string[],
   options: ActionOptions,
-  write: (text: string) => void,
+  write: Write,
 ): Promise<number> {
-  const operands = parseOperands(action, words, options.stack);
-  const target = { ...operands, stack: await resolveAndPrintStack(operands.stack, options.stack) };
-
-  const running = action === "push" ? runPush(target, options, write) : runReadOnly(action, target, options, write);
-  const exitCode = await running.catch(throwAsUsageError);
+  const exitCode = await dispatch(action, operands, options, write).catch(throwAsUsageError);
 
   if (exitCode === interruptedExitCode) showProgress(`${action} was interrupted. It is safe to run it again`);
   return exitCode;
 }
 
-/**
- * Splits `[stack] [folder] [path...]`. With `--stack`, no operand is a stack.
- * @throws UsageError if there are several folders, or if `push` has no path
- */
-export function parseOperands(action: Action, operands: readonly string[], stackOption: string | undefined): Operands {
-  const [first] = operands;
-  const startsWithStack = stackOption === undefined && first !== undefined && isStackOperand(first);
-  const rest = startsWithStack ? operands.slice(1) : operands;
+/** With `--stack`, no operand is a stack. */
+async function dispatch(
+  action: Action,
+  operands: readonly string[],
+  options: ActionOptions,
+  write: Write,
+): Promise<number> {
+  const [first, ...rest] = operands;
+  if (options.stack === undefined && first !== undefined && isStackOperand(first)) {
+    return runOnStack(action, await resolveAndPrintStack(first, undefined), rest, options, write);
+  }
 
-  const paths = rest.filter((operand) => kindOfPath(operand) !== undefined);
-  const folders = rest.filter((operand) => kindOfPath(operand) === undefined);
-  if (folders.length > 1) throw new UsageError(`expected one folder, got ${folders.join(", ")}. ${pathHint}`);
+  const selectsStack =
+    (options.stack ?? options.component ?? options.context ?? options.dir ?? options.config) !== undefined;
+  if (selectsStack || first === undefined || !isFolderOperand(first)) {
+    return runOnStack(action, await resolveAndPrintStack(undefined, options.stack), operands, options, write);
+  }
+
+  const { folder = first } = parseTarget([first]);
+  const owners = findStacksWithFolder(projectDir, folder);
+  if (owners.length === 0 && action !== "pull") return runDirectly(action, operands, options, write);
+
+  // A stack's folder goes only to that stack, and not if the variable may be meant instead.
+  const stack = process.env.CONSUL_HTTP_ADDR ? "" : await resolveAndPrintStack(undefined, undefined);
+  if (owners.includes(getNameOfStack(stack))) return runOnStack(action, stack, operands, options, write);
+  throw new UsageError(`${action} of ${folder} needs a stack. Pass --stack ${owners.join(" or ") || "NAME"}`);
+}
+
+async function runOnStack(
+  action: Action,
+  stack: string,
+  operands: readonly string[],
+  options: ActionOptions,
+  write: Write,
+): Promise<number> {
+  const deployment = await Promise.race([waitForInterrupt(), openDeployment(stack, options)]).catch(
+    (cause: unknown) => {
+      if (!existsSync(`${stack}/kv`)) throw cause;
+      throw new Error(`${(cause as Error).message}\n${stack} was read as a stack. For the folder, write ./${stack}`, {
+        cause,
+      });
+    },
+  );
+  if (typeof deployment === "string") return interruptedExitCode;
+
+  const configured = configuredFolders(deployment.settings, projectDir).map(({ directory }) => directory);
+  const { folder, paths } = parseTarget(operands, configured);
   if (action === "push" && paths.length === 0) throw new UsageError(`push needs a PATH. ${pathHint}`);
 
-  return { stack: startsWithStack ? first : undefined, folder: folders[0], paths };
+  const desired = loadFolders(deployment, folder, action === "pull");
+  const context = { ...openSelection(desired, paths, options), client: deployment.consul };
+  if (action === "pull") return printResults(pull(context, options.overwrite === true), options, write);
+  if (action === "diff") return printResults(diff(context, options.names === true), options, write);
+
+  const plan = () => planPush(deployment, context, options);
+  return runOperation({ name: "contents push", clusters: [deployment], plan, interrupted }, options, write);
 }
 
-/**
- * Whether the first operand names a stack. It does unless it looks like a PATH. If it is both, as with an existing
- * stack called `services`, it is read as the stack.
- */
-function isStackOperand(operand: string): boolean {
-  const looksLikePath = kindOfPath(operand) !== undefined;
-  return !looksLikePath || listStackNames().includes(operand);
-}
-
-/** Runs `pull` or `diff`, which change nothing in Consul. @returns the exit code */
-async function runReadOnly(
-  action: Exclude<Action, "push">,
-  target: ResolvedTarget,
+async function runDirectly(
+  action: Action,
+  operands: readonly string[],
   options: ActionOptions,
-  write: (text: string) => void,
+  write: Write,
 ): Promise<number> {
-  const run = async (): Promise<FolderResult[]> => {
-    const context = openContext(await openDeployment(target.stack, options), action, target, options);
-    return action === "pull" ? pull(context, options.overwrite === true) : diff(context, options.names === true);
-  };
+  const { folder = ".", paths } = parseTarget(operands);
+  if (!process.env.CONSUL_HTTP_ADDR)
+    throw new UsageError("set CONSUL_HTTP_ADDR and CONSUL_HTTP_TOKEN, or pass --stack");
+  if (options.prune && (paths.length === 0 || paths.some((path) => /^kv\/?$/.test(path)))) {
+    throw new UsageError("without a stack, --prune needs a prefix as its PATH, such as kv/config/orders");
+  }
 
-  const reports = await Promise.race([waitForInterrupt(), run()]);
-  showProgress("", true);
-  if (typeof reports === "string") return interruptedExitCode;
+  const endpoint = resolveEndpoint(undefined, { timeout: requestTimeoutSeconds }, process.env, showProgress);
+  const selected = openSelection(loadWithoutStack(folder, describeEndpoint(endpoint)), paths, options);
 
-  const { exitCode, lines, json } = mergeResults(reports);
-  write(formatOutput(options.json ? [JSON.stringify(json, null, 2)] : lines));
-  return exitCode;
+  return withConnectionPool(endpoint, (pooled) => {
+    const context = { ...selected, send: createDirectSend(pooled) };
+    if (action === "diff") return printResults(diffDirectly(context, options.names === true), options, write);
+
+    const plan = () => planDirectPush(context, options);
+    return runOperation({ name: "contents push", clusters: [], plan, interrupted }, options, write);
+  });
 }
 
-/** @returns the exit code */
-async function runPush(target: ResolvedTarget, options: ActionOptions, write: (text: string) => void): Promise<number> {
-  const stack = await Promise.race([waitForInterrupt(), openDeployment(target.stack, options)]);
-  if (typeof stack === "string") return interruptedExitCode;
-
-  const context = openContext(stack, "push", target, options);
-  const plan = () => planPush(stack, context, options);
-  return runOperation({ name: "contents push", clusters: [stack], plan, interrupted }, options, write);
-}
-
-function openContext(deployment: Deployment, action: Action, target: Operands, options: ActionOptions): Context {
-  const desired = loadFolders(deployment, target.folder, action === "pull");
+function openSelection(
+  desired: DesiredState,
+  paths: readonly string[],
+  options: ActionOptions,
+): Omit<Context, "client"> {
   for (const line of formatSection("Check these files:", desired.warnings)) showProgress(line);
 
-  const client = deployment.consul;
-  const context = { client, desired, selection: select(desired, target.paths, options.without ?? []) };
-  showProgress(`reading the contents of ${deployment.name}`);
-  return context;
+  showProgress(`reading the contents of ${desired.stack}`);
+  return { desired, selection: select(desired, paths, options.without ?? []) };
+}
+
+/** For `pull` and `diff`, which change nothing in Consul. @returns the exit code */
+async function printResults(running: Promise<FolderResult[]>, options: ActionOptions, write: Write): Promise<number> {
+  const results = await Promise.race([waitForInterrupt(), running]);
+  showProgress("", true);
+  if (typeof results === "string") return interruptedExitCode;
+
+  const { exitCode, lines, json } = mergeResults(results);
+  write(formatOutput(options.json ? [JSON.stringify(json, null, 2)] : lines));
+  return exitCode;
 }

@@ -3,7 +3,6 @@ import { deepEqual, equal, match, ok } from "assert/strict";
 import { spawnSync } from "child_process";
 import { writeFileSync } from "fs";
 import { delimiter, join } from "path";
-import { parseOperands } from "../../../cli/commands/contents/run";
 import { defineCommand, runCli, Subcommand } from "../../../cli/framework/command";
 import { createProgram, subcommands } from "../../../cli/main";
 import { programDir } from "../../../cli/project/paths";
@@ -188,11 +187,9 @@ describe("the stack that a command acts on", () => {
     match(failWith(pulumi, "snapshot", "save", "./from-esc"), /^Selected stack: other\n/);
   });
 
-  it("is the first operand of `contents`, unless that is a path or --stack is given", () => {
-    const paths = ["kv/a"];
-    deepEqual(parseOperands("push", ["prod", "data", "kv/a"], undefined), { stack: "prod", folder: "data", paths });
-    deepEqual(parseOperands("push", ["kv/a"], undefined), { stack: undefined, folder: undefined, paths });
-    deepEqual(parseOperands("push", ["data", "kv/a"], "prod"), { stack: undefined, folder: "data", paths });
+  it("is the first operand of `contents`, unless that is a path", () => {
+    match(failWith("echo other", "contents", "push", "named", "data", "kv/a"), /^Stack: named\n/);
+    match(failWith("echo other", "contents", "push", "kv/a"), /^Selected stack: other\n/);
   });
 });
 

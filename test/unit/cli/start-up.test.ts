@@ -4,12 +4,13 @@ import { programDir } from "../../../cli/project/paths";
 import { SettingsError } from "../../../settings/validation";
 
 describe("the start-up of commands", () => {
-  it("loads no large library for status, exec and snapshot, which are the first commands of an incident", () => {
+  it("loads no large library for status, exec and snapshot, which begin an incident, nor for contents, which teams run without Pulumi", () => {
     const script = `
       require("./cli/main");
       require("./cli/commands/status/status");
       require("./cli/commands/exec/exec");
       require("./cli/commands/snapshot/run");
+      require("./cli/commands/contents/run");
       Object.keys(require.cache).join("\\n")`;
 
     const files = execFileSync(process.execPath, ["--require", "./lib/typescript-loader.js", "--print", script], {
