@@ -173,6 +173,9 @@ export function loadDesiredState({
   };
 }
 
+const overlapsProfileFiles = (prefix: string): boolean =>
+  prefix.startsWith("config/application-") || "config/application-".startsWith(prefix);
+
 function buildDefectContext({
   environment,
   datacenter,
@@ -191,6 +194,7 @@ function buildDefectContext({
       services: [name, ...services],
       hasPreset: preset === "spring",
       canRead: (key) => policy !== undefined || [...read, ...write].some((prefix) => key.startsWith(prefix)),
+      canReadProfileFiles: policy !== undefined || [...read, ...write].some(overlapsProfileFiles),
     })),
     secretNames: Object.keys(contentsSecrets),
     isReadBySpring: (key) => [...prefixes, ...keys].some((prefix) => key.startsWith(prefix)),

@@ -2,7 +2,7 @@
 
 import type { FileItem } from "../../consul/kinds/model";
 import { findObjectDefect } from "./objects";
-import { findUnreadableProfile } from "./profiles";
+import { findMissingProfileAccess, findUnreadableProfile } from "./profiles";
 import { findReferenceDefect } from "./references";
 import { findSpringDefect } from "./spring";
 import type { Defect, DefectContext } from "./types";
@@ -10,7 +10,10 @@ import type { Defect, DefectContext } from "./types";
 export function findDefects(item: FileItem, context: DefectContext): Defect[] {
   const own =
     item.kind === "keys"
-      ? [findSpringDefect(item, context), findUnreadableProfile(item.name, context)]
+      ? [
+          findSpringDefect(item, context),
+          findUnreadableProfile(item.name, context) ?? findMissingProfileAccess(item.name, context),
+        ]
       : [findObjectDefect(item, context)];
   return [findReferenceDefect(item, context), ...own].filter((defect) => defect !== undefined);
 }

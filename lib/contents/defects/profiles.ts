@@ -63,6 +63,23 @@ function isOverridden(documents: readonly Property[][], profile: string): boolea
   return new Map(later.flat()).entries().some(([name, value]) => own.has(name) && own.get(name) !== value);
 }
 
+/** Spring also requests the files of a profile that has none, so a profile need not show in the folder. */
+export function findMissingProfileAccess(key: string, { apps }: DefectContext): Defect | undefined {
+  const name = /^config\/([^/,]+)\.(?:ya?ml|properties)$/.exec(key)?.[1];
+  if (name === undefined) return undefined;
+
+  const readers = apps.filter((app) => app.hasPreset && (name === "application" || matchesService(app.services, name)));
+  if (readers.length === 0 || readers.some(({ canReadProfileFiles }) => canReadProfileFiles)) return undefined;
+
+  const prefixes = new Set(["application", name].map((context) => `config/${context}-PROFILE.`));
+  return {
+    message:
+      "with bootstrap.yml, Spring exits if it may not read the files of an active profile, even if they do not exist. " +
+      `Add ${[...prefixes].join(" and ")} to kv.read`,
+    isUncertain: true,
+  };
+}
+
 /** The preset cannot grant `config/orders-prod.yml`, which may as well belong to a service named `orders-prod`. */
 export function findUnreadableProfile(key: string, { apps }: DefectContext): Defect | undefined {
   const name = /^config\/([^/]+)\.(?:ya?ml|properties)$/.exec(key)?.[1];

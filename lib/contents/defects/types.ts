@@ -16,6 +16,8 @@ export interface DefectContext {
     readonly hasPreset: boolean;
     /** True if only its `policy` could decide that. */
     readonly canRead: (key: string) => boolean;
+    /** Whether it may read `config/application-PROFILE.yml` for some profile. */
+    readonly canReadProfileFiles: boolean;
   }[];
   /** The names in consul:contentsSecrets. */
   readonly secretNames: readonly string[];

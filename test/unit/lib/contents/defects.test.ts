@@ -96,7 +96,7 @@ const rejected: readonly (readonly [...Case, RegExp])[] = [
 
 const accepted: readonly Case[] = [
   ...workingDocuments.map(({ text }) => [data, text] as const),
-  [yamlFile, "1234567890123456781: a\n1234567890123456782: b\n"],
+  ["kv/config/billing.yml", "1234567890123456781: a\n1234567890123456782: b\n"],
   [data, "id: ${pulumi-secret:id}\n"],
   [data, "password: ${pulumi-secret-json:db}\nquery: where\n  a=1\n"],
   ["kv/config/orders/data-source.yml", "a: 1\n"],
@@ -230,8 +230,21 @@ describe("files that Consul stores, but that would not work", () => {
       deepEqual(check(files, reading("config/application-prod.", "config/orders-prod.")), []);
     });
 
+    it("warns about a profile that has no file, until the application can read the files of some profile", () => {
+      const own = { "kv/config/orders.yml": "a: 1\n" };
+
+      match(
+        check(own).join(),
+        /even if they do not exist\. Add config\/application-PROFILE\. and config\/orders-PROFILE\./,
+      );
+      match(check({ "kv/config/application.yml": "a: 1\n" }).join(), /Add config\/application-PROFILE\. to kv\.read/);
+      match(check(own, reading("config/billing/")).join(), /even if they do not exist/);
+      deepEqual(check(own, reading("config/application-live.", "config/orders-live.")), []);
+      deepEqual(check(own, reading("config/")), []);
+    });
+
     it("does not warn about the file of another application", () => {
-      const apps = [orders, { ...orders, name: "orders-api" }];
+      const apps = [orders, { ...orders, name: "orders-api", kv: { read: ["config/application-"], write: [] } }];
 
       deepEqual(check({ "kv/config/orders-api.yml": "a: 1\n", "kv/config/billing-prod.yml": "a: 1\n" }, { apps }), []);
     });
