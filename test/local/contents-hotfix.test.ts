@@ -1,4 +1,4 @@
-import { deepEqual, doesNotMatch, equal, match, ok, rejects } from "assert/strict";
+import { deepEqual, doesNotMatch, equal, match, ok, partialDeepStrictEqual, rejects } from "assert/strict";
 import { join } from "path";
 import { diff } from "../../cli/commands/contents/diff";
 import { pull } from "../../cli/commands/contents/pull";
@@ -61,7 +61,8 @@ describe("a team's document in the contents sync", () => {
         match(await up({ [cartFile]: limit }), /have not changed:\n {2}kv\/config\/orders\/data: changed in Consul/);
         deepEqual(await test.consul.keys(), { [ordersKey]: raised, [cartKey]: limit });
       }
-      equal((await showDiff()).status, 1);
+      const differences = [{ path, consul: "has something else", action: "keep" }];
+      partialDeepStrictEqual(await diff(openContext(), true), [{ status: 1, json: { differences } }]);
     });
 
     it("is a conflict once its file changes or is removed", async () => {
