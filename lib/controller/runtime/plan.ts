@@ -65,6 +65,8 @@ function planInstance(
   const wanted = opinion && opinion.verdict !== "show" ? [...facts, opinion.check] : facts;
   const obsolete = match.instance.addedChecks.filter((added) => !wanted.some(({ id }) => id === added.id));
   for (const check of facts) actions.push(...planCheck(match, check));
+  // Its other checks go with it.
+  if (isCertain) return actions;
 
   // One that may still serve leaves only while callers get another.
   if (opinion?.verdict === "hide") actions.push(...planCheck(match, opinion.check, opinion.substitute));

@@ -135,6 +135,15 @@ describe("the controller's plan", () => {
         assert.deepEqual(planChange(alive, evicted(1000), [withPortCheck(true)]), ["deregister orders-1"]);
       });
 
+      it("removes no check of an instance that it deregisters", () => {
+        const addedChecks = [{ id: "pod:terminating:pod-1:orders-1", isPassing: false, hasResult: true }];
+
+        assert.deepEqual(planChange(alive, evicted(1000), [buildInstance(1, { addedChecks })]), [
+          "hide orders-1 by port",
+          "deregister orders-1",
+        ]);
+      });
+
       it("does not deregister what a later pod may have registered", () => {
         assert.deepEqual(planChange(evicted(1000), evicted(1000), [withPortCheck(true)]), []);
         assert.deepEqual(planChange(alive, evicted(11_000), [withPortCheck(true)]), []);
