@@ -8,6 +8,8 @@ export type Outage = "controller" | "API server" | "leader" | "watch" | `agent $
 const retryMs = 6000;
 /** A write can wait this long for a probe. */
 const inFlightMs = 2000;
+/** A new replica changes nothing until it has read each agent, or has waited this long for one. */
+const firstReadMs = 3000;
 
 export class Outages {
   private readonly seenAt = new Map<Outage, number>();
@@ -35,7 +37,10 @@ export class Outages {
     const mark = (outage: Outage): unknown => this.seenAt.set(outage, clock.now);
     const replicas = controller.replicas.filter(({ isAlive, token }) => isAlive && ours.servers.tokens.has(token));
 
-    if (replicas.every(({ isStalled }) => isStalled)) mark("controller");
+    const isNodeDown = cluster.nodes.some(({ hasPower }) => !hasPower);
+    const isStarting = (createdAt: number): boolean => isNodeDown && clock.now - createdAt < firstReadMs;
+
+    if (replicas.every(({ isStalled, createdAt }) => isStalled || isStarting(createdAt))) mark("controller");
     if (replicas.some(({ isStalled }) => isStalled)) mark("watch");
     if (!cluster.api.isUp) mark("API server");
     if (ours.servers.state !== "leader") mark("leader");
