@@ -162,10 +162,10 @@ function describeOrphans(missing: MissingOwner, all: readonly ListedObject[]): s
   const otherTokens = all.filter(({ kind, owner }) => kind === "token" && owner?.id !== id);
   const logins = otherTokens.filter((token) => objects.some((object) => comesFrom(token, object)));
 
-  const recordName = getTokenRecordName(getGrantOwner(missing));
-  const subjects = [...new Set(objects.flatMap(({ subject, Name }) => (Name === recordName ? [] : (subject ?? []))))];
+  const granting = objects.filter(({ Name }) => Name !== getTokenRecordName(getGrantOwner(missing)));
+  const subjects = [...new Set(granting.flatMap(({ subject }) => subject ?? []))];
   const counts = Object.entries(lists).map(
-    ([kind, plural]) => `${plural}: ${[...objects, ...logins].filter((object) => object.kind === kind).length}`,
+    ([kind, plural]) => `${plural}: ${[...granting, ...logins].filter((object) => object.kind === kind).length}`,
   );
   const summary = `for ${formatNames(subjects)} (${counts.join(", ")})`;
   const created = `the ACL objects that ${stack} of the project ${project} created ${summary}`;
