@@ -1,5 +1,6 @@
 // The comment on a pull request, in Markdown. What a reviewer must not miss comes first, and so survives truncation.
 
+import { formatUpCommand } from "../lib/util/hints";
 import type { Approval } from "./approval";
 import { Change, isTokenRemoval } from "./change";
 import type { Commit, MissingCommit } from "./commit";
@@ -118,7 +119,7 @@ function formatMissingCommit(missing: MissingCommit | undefined): string[] {
 function formatFailure({ errors, violatedPolicies, undeployedStack }: Failure): string[] {
   const summary = "**The preview failed, so not all changes are known.**";
   if (undeployedStack !== undefined) {
-    const command = formatCode(`pulumi up -s ${undeployedStack}`);
+    const command = formatCode(formatUpCommand(undeployedStack));
     return [`${summary} This stack reads ${formatCode(undeployedStack)}, which is not deployed. Run ${command} first.`];
   }
   if (errors.length === 0) return [`${summary} The job's log has the reason.`];
