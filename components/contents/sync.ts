@@ -123,8 +123,8 @@ async function reportPreview(
   else await logNow("INFO", report);
 
   const created = changes.filter(({ before }) => before === undefined);
-  for (const text of formatFileWarnings(listNewFileWarnings(desired, created)))
-    void pulumi.log.warn(`${name}: ${text}`);
+  const warnings = listNewFileWarnings(desired, created);
+  for (const text of formatFileWarnings(warnings)) void pulumi.log.warn(`${name}: ${text}`);
 
   checkKeyNames(created);
   checkDefects(resolveSecrets(desired, secrets), changes);

@@ -4,9 +4,8 @@
 import { createHash } from "crypto";
 import { structuredPatch } from "diff";
 import { escapeControlCharacters } from "../util/escape";
-import { hasSecretName, masked, maskVersions, textOfItem } from "./mask";
+import { hasSecretName, listSecretFields, masked, maskVersions, textOfItem } from "./mask";
 import { bytesOf, Item, ItemRef, pathOf, Value } from "../consul/kinds/model";
-import { listSecretFields } from "./records";
 import type { Step } from "./step";
 
 /** A difference to display. An undefined value means that the item does not exist. */

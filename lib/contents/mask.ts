@@ -1,7 +1,9 @@
 // Heuristics that keep credentials in the values of items out of logs. They prefer hiding too much.
 
 import { canonicalJson, Item, ItemRef } from "../consul/kinds/model";
+import { valueDigest } from "./compare";
 import { insertSecrets, referencedSecrets } from "./secrets";
+import type { ItemState } from "./step";
 
 export const masked = "[secret]";
 
@@ -119,6 +121,13 @@ export function mergeSecretFields(versions: readonly (SecretUse | undefined)[]):
   const fields = new Set(versions.flatMap((version) => version?.secretFields ?? []));
   const isUnknown = versions.some((version) => version?.secret && !version.secretFields);
   return isUnknown || fields.size === 0 ? undefined : [...fields].sort();
+}
+
+/** The fields that may hold a secret in the declared or the live value. Undefined if none does, or that is unknown. */
+export function listSecretFields({ declared, record }: Pick<ItemState, "declared" | "record">): string[] | undefined {
+  // The record of an earlier release lacks them.
+  const isSameValue = declared !== undefined && record?.declared === valueDigest(declared);
+  return mergeSecretFields([declared, isSameValue ? { secretFields: record.secretFields } : record]);
 }
 
 /** A line without its value. Only the names of YAML, JSON and Spring's properties stay, which base64 never resembles. */

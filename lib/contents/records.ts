@@ -3,7 +3,7 @@
 
 import { fingerprint, liveDigest, valueDigest } from "./compare";
 import type { LedgerRecord } from "./ledger";
-import { mergeSecretFields } from "./mask";
+import { listSecretFields, mergeSecretFields } from "./mask";
 import { DeclaredItem, LiveItem, pathOf } from "../consul/kinds/model";
 import { lastDeclared, matchesRecord } from "./plan";
 import { nodeCheckIds } from "../consul/kinds/registration";
@@ -32,13 +32,6 @@ export function pushedRecord(before?: LedgerRecord, after?: LedgerRecord): Ledge
   if (beforePush === lastDeclared(after)) return after;
   if (after) return { ...after, beforePush };
   return before && { ...before, beforePush, declared: undefined, stored: undefined, index: undefined };
-}
-
-/** The fields that may hold a secret in the declared or the live value. Undefined if none does, or that is unknown. */
-export function listSecretFields({ declared, record }: Pick<ItemState, "declared" | "record">): string[] | undefined {
-  // The record of an earlier release lacks them.
-  const isSameValue = declared !== undefined && record?.declared === valueDigest(declared);
-  return mergeSecretFields([declared, isSameValue ? { secretFields: record.secretFields } : record]);
 }
 
 /** The record that is saved before a write. If the run is killed, the next one recognizes the old and the new value. */

@@ -8,7 +8,6 @@ import { assertContentsCanSync } from "../../cli/deployment/contents";
 import type { Deployment } from "../../cli/deployment/deployment";
 import type { sync } from "../../lib/contents/sync";
 import { syncContents } from "../../lib/update/changes/data";
-import type { UpdateLog } from "../../lib/update/log";
 import { checkOutOrSkip } from "../support/engine/project";
 import { formatOrders, ordersKey, withReferences } from "../support/fixtures/orders-document";
 import { useContentsCluster } from "../support/local/contents-cluster";
@@ -33,7 +32,7 @@ describe("a team's document in the contents sync", () => {
   async function up(files: Files = {}, stack = "prod"): Promise<string> {
     edit(files);
     const warnings: string[] = [];
-    const log = { warn: (text: string) => void warnings.push(text), info() {}, progress() {} } as UpdateLog;
+    const log = { warn: (text: string) => void warnings.push(text), info: () => undefined, progress: () => undefined };
     const desired = loadStack(test.directory, stack, settings);
     await syncContents({ log }, "contents", test.cluster.createDirectClient(), desired, {});
     return warnings.join("\n");

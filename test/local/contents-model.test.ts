@@ -33,6 +33,8 @@ interface Model {
   readonly committed: Set<string>;
   /** By key, the file that its stack's last update had, if no event since then makes that uncertain. */
   readonly deployed: Map<string, string>;
+  /** Whether the entry and the service may be from a push that no update has adopted. */
+  mayHavePushedObjects: boolean;
   /** Makes every value unique. */
   clock: number;
 }
@@ -136,7 +138,8 @@ describe("the contents sync in random histories", function () {
       const conflicts = (await planSync(client, desired)).steps.filter(({ action }) => action === "conflict");
       for (const { name, live, record, reason = "" } of conflicts) {
         // An update's own interrupted writes are never a reason for a conflict, and nor is a change on one side.
-        const isFromUpdate = String(live?.value).startsWith("edit") && record?.beforePush === undefined;
+        const isEdited = typeof live?.value === "string" && !live.value.startsWith("edit");
+        const isFromUpdate = !isEdited && record?.beforePush === undefined;
         ok(!isFromUpdate || /^stack |contents push/.test(reason), error.message);
         ok(!deployed.has(name) || deployed.get(name) !== identify(revision, name), error.message);
       }
@@ -168,7 +171,10 @@ describe("the contents sync in random histories", function () {
         equal(after[name], value, `${name} had a value that was never committed`);
       }
     }
-    if (outcome === "conflict") return deepEqual(after, before);
+    if (outcome === "conflict") {
+      deepEqual(after, before);
+      return;
+    }
 
     const wasDeployed = new Map(deployed);
     for (const [name, file] of deployed) if (file !== identify(revision, name)) deployed.delete(name);
@@ -184,14 +190,19 @@ describe("the contents sync in random histories", function () {
       } else if (event.type === "push") deployed.delete(name);
       else deployed.set(name, identify(revision, name));
     }
-    if (event.stack === "servers") {
-      const instances = await test.consul.get<{ Address: string; ServiceID: string }[]>("catalog/service/pg");
-      deepEqual(
-        instances?.map(({ Address, ServiceID }) => [Address, ServiceID]),
-        [[`db-${objects}`, `pg-${objects % 2}`]],
-      );
-      deepEqual((await test.consul.get("config/service-defaults/web"))?.Meta, { objects: String(objects) });
-    }
+    if (event.stack !== "servers") return;
+
+    // An update cannot tell a push that was reverted from one that is not committed.
+    const { Meta } = (await test.consul.get<{ Meta: { objects: string } }>("config/service-defaults/web")) ?? {};
+    const stored = Number(Meta?.objects);
+    ok(stored === objects || (event.type !== "push" && model.mayHavePushedObjects), "the objects were not written");
+    model.mayHavePushedObjects = event.type === "push" || stored !== objects;
+
+    const instances = await test.consul.get<{ Address: string; ServiceID: string }[]>("catalog/service/pg");
+    deepEqual(
+      instances?.map(({ Address, ServiceID }) => [Address, ServiceID]),
+      [[`db-${stored}`, `pg-${stored % 2}`]],
+    );
   }
 
   /** Pushes one key from a checkout whose edit the other checkouts never get. */
@@ -206,8 +217,11 @@ describe("the contents sync in random histories", function () {
     const client = test.cluster.createDirectClient();
     const options = { force: true, isSelected: ({ name }: ItemRef) => name === key };
     const desired = loadStack(test.directory, stack, stacks[stack]);
-    if (isKilled) await sync(dyingClient(client, 0), desired, options).catch((error) => ok(error instanceof Killed));
-    else await sync(client, desired, options);
+    if (isKilled) {
+      await sync(dyingClient(client, 0), desired, options).catch((error: unknown) => ok(error instanceof Killed));
+    } else {
+      await sync(client, desired, options);
+    }
   }
 
   async function apply(model: Model, event: Event): Promise<unknown> {
@@ -248,6 +262,7 @@ describe("the contents sync in random histories", function () {
       }
       case "restore":
         model.deployed.clear();
+        model.mayHavePushedObjects = true;
         return snapshots[event.choice % snapshots.length]?.();
       default:
         return syncAndVerify(model, event);
@@ -264,6 +279,7 @@ describe("the contents sync in random histories", function () {
         snapshots: [await test.consul.snapshot()],
         committed: new Set(),
         deployed: new Map(),
+        mayHavePushedObjects: false,
         clock: 0,
       };
       for (const [i, key] of keyNames.slice(1).entries()) {

@@ -92,9 +92,9 @@ export async function getHistory(
   }
 
   const { live, problem } = await readLive(consul, key);
-  const versions = periods.map((period) => ({
+  const versions: Version[] = periods.map((period) => ({
     heading: formatHeading(period),
-    content: period as Content,
+    content: period,
     records: records.get(period) ?? [],
   }));
   if (live) versions.push(live);
