@@ -14,7 +14,8 @@ import { checkOutOrSkip, Project, requirePulumi } from "../support/engine/projec
 import { formatStackInit } from "../support/engine/vault";
 import { useAgentPod } from "../support/fakes/agent-pod";
 import { fakeAgentKubectl } from "../support/fakes/kubectl";
-import { formatOrders } from "../support/fixtures/orders-document";
+import { formatOrders, ordersKey } from "../support/fixtures/orders-document";
+import { startCli } from "../support/local/local-project";
 import { Files, writeFiles } from "../support/project/files";
 
 describe("contents with the real engine", function () {
@@ -148,6 +149,27 @@ describe("contents with the real engine", function () {
       match(await project.expectFailure(project.up), /kv\/config\/limit \(changed in Consul\)\s+-6\s+\+7/);
       await project.expectSuccess(`${project.destroy} --ignore-protect`);
       await assertKeys({ "config/limit": "6" });
+    });
+
+    it("lets a rotation keep a hotfix, and stops it at a conflict before its first edit", async () => {
+      const rotate = (app: string) => startCli(project, "rotate", "app-token", app, "--stack", "one", "--yes").result;
+      const readStackFile = (): string => readFileSync(join(project.workDir, "Pulumi.one.yaml"), "utf8");
+      const hotfix = { [ordersKey]: formatOrders({ poolSize: "50" }) };
+      configure({ "consul:apps": [{ name: "orders" }, { name: "cart" }] });
+      edit({ "main/kv/config/limit": null, [`main/kv/${ordersKey}`]: formatOrders() });
+      await up();
+      await test.consul.putKeys(hotfix);
+
+      const rotated = await rotate("orders");
+      equal(rotated.status, 0, rotated.stderr);
+      match(rotated.stderr, /kv\/config\/orders\/data: changed in Consul/);
+      await assertKeys(hotfix);
+
+      // As after a restore from before the first sync.
+      await test.consul.request("DELETE", "kv/consul-contents/?recurse");
+      const before = readStackFile();
+      match((await rotate("cart")).stderr, /already exists with a different value/);
+      equal(readStackFile(), before);
     });
 
     it("previews masked changes and counts deletions, without access to Consul", async () => {

@@ -39,6 +39,8 @@ describe("the schedule", function () {
     stack.deploy(stack.merged, options);
   }
 
+  const hotfix = { differences: [{ path: "kv/config/orders/data", consul: "has something else", action: "keep" }] };
+
   async function expectStop(reason: RegExp, options: { component?: string } = {}): Promise<string> {
     const { status, updated, output } = await stack.runSchedule({ certificateDue: true, ...options });
     deepEqual({ status, updated }, { status: 1, updated: false }, output);
@@ -210,10 +212,22 @@ describe("the schedule", function () {
       await expectStop(/had uncommitted changes/, { component: "consul" });
     });
 
-    it("if the update would revert a `contents push`", async () => {
-      stack.write("pushed", "");
-      await expectStop(/Consul differs from the contents folder[^]*the update that is due was not run/);
-    });
+    for (const action of ["update", "conflict"]) {
+      it(`if the sync of any contents folder has the action ${action}`, async () => {
+        stack.write("contents-diff", JSON.stringify([hotfix, { differences: [{ action }] }]));
+        await expectStop(/Consul differs from the contents folder[^]*the update that is due was not run/);
+      });
+    }
+  });
+
+  it("renews in spite of a hotfix in Consul, and still reports it as drift", async () => {
+    createDeployedStack();
+    stack.write("contents-diff", JSON.stringify(hotfix));
+
+    const { status, updated, output } = await stack.runSchedule({ certificateDue: true });
+
+    deepEqual({ status, updated }, { status: 1, updated: true }, output);
+    match(output, /Consul differs from the contents folder/);
   });
 
   describe("in random weeks", () => {

@@ -19,6 +19,10 @@ const certificateReload = "Consul will reload (server.pem)";
 
 const maxListedResources = 10;
 
+const contentsCommand = packaged
+  ? (["npx", "--no", "consul-alicloud", "contents"] as const)
+  : (["npm", "run", "--silent", "contents", "--"] as const);
+
 /**
  * Scheduled maintenance. It repeats the last update, from its commit, and stops if that would change anything but the
  * certificates that are due. The one exception is in patches.ts.
@@ -60,12 +64,14 @@ async function maintain(job: Job, report: DueReport): Promise<string[]> {
   const contentsDrift = await findContentsDrift(job, stack);
   if (!run) return [...resourceDrift, ...contentsDrift];
 
-  // Every update syncs the folder, which would revert a `contents push` that is not merged.
-  if (contentsDrift.length > 0) return [...contentsDrift, `${stack}: the update that is due was not run`];
+  // Every update syncs the folders. It keeps a hotfix, but would overwrite any other difference, or stop at it.
+  if (contentsDrift.length > 0 && !(await hasOnlyHotfixes(job, stack))) {
+    return [...contentsDrift, `${stack}: the update that is due was not run`];
+  }
 
   await checkResources(job, report, deployedOptions);
   await update(job, report);
-  return [];
+  return contentsDrift;
 }
 
 function listOptions(job: Job, stack: string, config: readonly string[]): string[] {
@@ -160,6 +166,15 @@ async function findResourceDrift(job: Job, stack: string, options: readonly stri
     : [`${stack}: cannot check for drift, because the preview failed. See the errors above`];
 }
 
+/** Asks the deployed release, which runs the update. An earlier one keeps nothing. */
+async function hasOnlyHotfixes(job: Job, stack: string): Promise<boolean> {
+  const { status, stdout } = await runTool(job, [...contentsCommand, "diff", stack, "--json"], { quiet: true });
+  if (status !== 1) return status === 0;
+
+  const folders = [JSON.parse(stdout)].flat() as { differences: { action: string }[] }[];
+  return folders.flatMap(({ differences }) => differences).every(({ action }) => action === "keep");
+}
+
 async function findContentsDrift(job: Job, stack: string): Promise<string[]> {
   const getSetting = (key: string): Promise<ToolResult> =>
     runTool(job, ["pulumi", "config", "get", key, "--stack", stack], { quiet: true });
@@ -169,11 +184,8 @@ async function findContentsDrift(job: Job, stack: string): Promise<string[]> {
     (await getSetting("consul:apps")).stdout.includes('"contents":');
   if (!hasContents) return [];
 
-  const contents = packaged
-    ? (["npx", "--no", "consul-alicloud", "contents"] as const)
-    : (["npm", "run", "--silent", "contents", "--"] as const);
   // Only names, because not every reader of the job's log may see the values.
-  const { status } = await runTool(job, [...contents, "diff", stack, "--names"]);
+  const { status } = await runTool(job, [...contentsCommand, "diff", stack, "--names"]);
   if (status === 0) return [];
 
   return status === 1

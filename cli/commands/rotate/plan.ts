@@ -1,4 +1,5 @@
 import { formatDocsPath } from "../../../lib/util/hints";
+import { assertContentsCanSync } from "../../deployment/contents";
 import { Deployment, openServersDeployment } from "../../deployment/deployment";
 import { createDeployStep } from "../../operation/deploy-step";
 import { assertEditable } from "../../operation/editable";
@@ -140,6 +141,7 @@ function assertSubjectEditable(subject: Subject): void {
 async function assertCanStart(targets: DeployTargets, { credential }: RotateRequest): Promise<void> {
   if (!credential.startsWith("app-token")) await assertServerPodsHealthy(targets[0].deployment);
   await assertDeployed(targets);
+  for (const { deployment } of targets) await assertContentsCanSync(deployment);
 }
 
 async function inspect(

@@ -57,7 +57,7 @@ case "$*" in
   "stack history"*) cat "$state/history" ;;
   "stack output"*) cat "$state/servers-version" ;;
   "config --json"*) printf '{'; cat config "$state/esc"; echo '}' ;;
-  "config get consul:contents"*) [ -e "$state/pushed" ] ;;
+  "config get consul:contents"*) [ -e "$state/contents-diff" ] ;;
   "config get"*) exit 255 ;;
   preview*--expect-no-changes*)
     cmp -s program "$state/program" || { echo "error: no changes were expected" >&2; exit 1; } ;;
@@ -72,7 +72,10 @@ esac
 `;
 
 /** `contents diff` finds a difference whenever it runs. */
-const fakeNpm = '#!/bin/sh\n[ "$1" = ci ]\n';
+const fakeNpm = `#!/bin/sh
+case "$*" in *--json) cat "\${0%/*}/contents-diff" ;; esac
+[ "$1" = ci ]
+`;
 
 /** A stack in a real Git repository, with a fake Pulumi backend. */
 export class ScheduledStack {
