@@ -40,8 +40,9 @@ export function createAddOns(
     const namespaces = listFollowedNamespaces(settings);
     const token = access?.secrets[controllerName] ?? "";
     const controller = namespaces.length > 0 ? createController(cluster, { agents, namespaces, token }) : undefined;
-    if (controller && token !== "")
+    if (controller && token !== "") {
       access?.revokeReplacedToken(controllerName, controller.deployment, controller.secretName);
+    }
 
     createInjection(cluster, agents, controller?.deployment);
   }

@@ -201,8 +201,9 @@ async function rejectUnappliedTokens(
   for (const { holder, token, publisher } of published) {
     const secretId = await resolveIfKnown(token);
     const isPublished = publisher === undefined || isSelected(getRun().cli, await resolveOutput(publisher));
-    if (secretId !== undefined && isPublished && applied?.has(deriveAccessorId(secretId)) === false)
+    if (secretId !== undefined && isPublished && applied?.has(deriveAccessorId(secretId)) === false) {
       holders.push(holder);
+    }
   }
   if (holders.length === 0) return;
 

@@ -75,8 +75,9 @@ function selectRoute(
   if (connect === undefined) return undefined;
 
   const route = selectTokenRoute(settings);
-  if (!cluster || route === "servers")
+  if (!cluster || route === "servers") {
     return { ...routeThroughServers(context, outputs, connect), ready: servers.ready };
+  }
   if (daemonSet && route === "agents") return routeThroughAgents(context, outputs, connect, { daemonSet, ready });
   return (access) => routeThroughJob(context, cluster, outputs, access.createAccount(cluster));
 }

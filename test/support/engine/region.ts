@@ -247,8 +247,9 @@ function simulateCommand(region: Region, id: string, command: Command): CommandR
   if (script === "remote/consul/quorum.sh") return { output: simulateQuorumProbe(region, instance, Number(first)) };
   if (script === "remote/instance/certificate.sh" && first === "dates") return { output: fakeCertificateDates() };
   if (script === "remote/instance/upload.sh") return { output: fakeUploadKey() };
-  if (script === "remote/diagnostics/unused-version.sh" || script === "remote/consul/acl-drift.sh")
+  if (script === "remote/diagnostics/unused-version.sh" || script === "remote/consul/acl-drift.sh") {
     return { output: "" };
+  }
   if (script === "remote/consul/request.sh") return { output: fakeRequestOutput };
   // The servers know every management token, so a rotation has none to install.
   if (script === "remote/consul/management-token.sh" && first === "find") return { output: "valid\n" };
