@@ -47,19 +47,19 @@ export async function requireLeader<T>(watch: LeaderWatch, work: (signal: AbortS
 
 /** False if no node responds, which `work` can explain better. One that hangs does not delay the others. */
 async function staysLeaderless({ connect, waitMs }: LeaderWatch, signal: AbortSignal): Promise<boolean> {
-  let hasResponse = false;
+  const responders = new Set<Send>();
   const findLeader = async (send: Send): Promise<true | Pending> => {
     const [response] = await send([leaderRequest]).catch(() => []);
     if (response === undefined || !isSuccess(response)) return new Pending("no response");
 
-    hasResponse = true;
+    responders.add(send);
     return response.text.trim() !== '""' || new Pending("no leader");
   };
   const waitForLeader = (send: Send) => poll(() => findLeader(send), { timeoutMs: waitMs, intervalMs: 500, signal });
 
   const found = connect().then((nodes) => Promise.any(nodes.map(waitForLeader)));
   const hasLeader = await withTimeout(found, waitMs, false).catch(() => false);
-  return hasResponse && !hasLeader;
+  return responders.size > 0 && !hasLeader;
 }
 
 export function watchLeader(
@@ -69,8 +69,8 @@ export function watchLeader(
   const connect = async (): Promise<Send[]> => {
     if (connectsThroughAgents(settings)) return [deployment.consul.send];
 
-    const { list, run } = deployment.servers;
-    return (await list()).map((host) => createServerSend({ list: () => Promise.resolve([host]), run }));
+    const { servers } = deployment;
+    return (await servers.list()).map((host) => createServerSend({ ...servers, list: () => Promise.resolve([host]) }));
   };
 
   const status = formatCommand("status", formatStackOptions(deployment));

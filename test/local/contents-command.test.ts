@@ -564,9 +564,19 @@ describe("contents, through npm start and npm run contents", () => {
         match(await run(2, action, "kv/app/limti"), /matches nothing.* Did you mean kv\/app\/limit\?/);
         match(await run(2, action, "entries/wbe.hcl"), /matches nothing/);
       }
-      for (const path of ["app/limit", "./kv/app/limit", join(test.directory, "kv/app/limit")]) {
+      for (const path of ["app/limit", "./kv/app/limit"]) {
         match(await run(2, "pull", path), /Did you mean kv\/app\/limit\?/);
       }
+    });
+
+    it("accepts the paths that the shell completes", async () => {
+      edit({ "kv/app/limit": "5", "kv/app/other": "6", "entries/web.json": httpDefaults });
+      const paths = ["kv/app/limit", "entries/web.json"].map((path) => relative(".", join(test.directory, path)));
+
+      await run(0, "push", ...paths);
+      await run(0, "diff", ...paths);
+      await hasKeys({ "app/limit": "5" });
+      ok(await test.consul.get("config/service-defaults/web"));
     });
 
     it("selects by file name", async () => {

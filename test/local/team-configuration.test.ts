@@ -1,10 +1,13 @@
-import { deepEqual, doesNotMatch, equal, match, ok } from "assert/strict";
+import { deepEqual, doesNotMatch, equal, fail, match, ok, rejects } from "assert/strict";
 import { execFileSync } from "child_process";
 import { mkdirSync, readFileSync, symlinkSync } from "fs";
 import { join } from "path";
 import { parseEnv } from "util";
+import { createDirectSend } from "../../cli/commands/contents/direct-client";
+import { resolveEndpoint } from "../../cli/http-api/connection";
 import { programDir } from "../../cli/project/paths";
 import { sendHttp } from "../../lib/consul/api/http";
+import { getKeys } from "../../lib/contents/transactions";
 import { openPage, Page } from "../support/docs/page";
 import { enableCli, RunningCommand, ShellResult, startCommand, startInTerminal } from "../support/docs/shell";
 import { formatOrders } from "../support/fixtures/orders-document";
@@ -156,6 +159,13 @@ describe(document, function () {
     match(output, /may not read these keys:\n {2}kv\/config\/pay-ledger\/data\n/);
     doesNotMatch(output, /has nothing/);
     deepEqual(await admin.keys(), before);
+  });
+
+  it("does not take a key for missing that a transaction has left out", async () => {
+    const environment = { ...envVars, CONSUL_CACERT: join(workDir, "consul-ca.pem") };
+    const send = createDirectSend(resolveEndpoint(undefined, { timeout: 60 }, environment, fail));
+
+    await rejects(getKeys(send, ["config/pay-ledger/data"]), /has just lost access/);
   });
 
   it("names the variable that is wrong", async () => {

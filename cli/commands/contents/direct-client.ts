@@ -25,7 +25,7 @@ export function createDirectSend(endpoint: ApiEndpoint): Send {
   const send: Send = async (requests) => {
     const responses: Response[] = [];
     for (const request of requests) {
-      const { status, text, filtered } = await sendRequest(endpoint, request.path, request).catch((cause: unknown) => {
+      const { status, text } = await sendRequest(endpoint, request.path, request).catch((cause: unknown) => {
         const reason = (cause as Error).message.replace(/--[a-z-]+/g, (option) => variables[option] ?? option);
         throw new Error(`no response from ${address} (CONSUL_HTTP_ADDR): ${reason}`, { cause });
       });
@@ -34,7 +34,9 @@ export function createDirectSend(endpoint: ApiEndpoint): Send {
         throw new Error(`${address} does not know the token. Set CONSUL_HTTP_TOKEN to the current one`);
       }
       // A transaction leaves out what the token may not read, which would then look missing.
-      if (filtered && request.path.startsWith("txn")) throw new Error("the token has just lost access to some keys");
+      if (request.path.startsWith("txn") && /"ResultsFilteredByACLs": ?true/.test(text)) {
+        throw new Error("the token has just lost access to some keys. Run the command again for their names");
+      }
       responses.push({ request, status, text });
     }
     return responses;

@@ -46,8 +46,9 @@ export function parseTarget(operands: readonly string[], configured: readonly st
 
   const folders = new Map(parts.flatMap(({ folder }) => (folder === undefined ? [] : [[resolve(folder), folder]])));
   const [folder, ...others] = folders.values();
-  if (others.length > 0)
+  if (others.length > 0) {
     throw new UsageError(`expected one folder, got ${[folder, ...others].join(", ")}. ${pathHint}`);
+  }
   return { folder, paths: parts.flatMap(({ path }) => path ?? []) };
 }
 
@@ -62,5 +63,5 @@ function findFolderOfKeys(operand: string): string | undefined {
 
   const segments = relative(".", operand).split(sep);
   const folder = join(...segments.slice(0, segments.indexOf("kv")));
-  return segments.includes("kv") && existsSync(folder) ? folder : undefined;
+  return segments.includes("kv") && existsSync(folder === "." ? "kv" : folder) ? folder : undefined;
 }

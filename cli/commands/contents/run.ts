@@ -114,8 +114,9 @@ async function runDirectly(
   write: Write,
 ): Promise<number> {
   const { folder = ".", paths } = parseTarget(operands);
-  if (!process.env.CONSUL_HTTP_ADDR)
+  if (!process.env.CONSUL_HTTP_ADDR) {
     throw new UsageError("set CONSUL_HTTP_ADDR and CONSUL_HTTP_TOKEN, or pass --stack");
+  }
   if (options.prune && (paths.length === 0 || paths.some((path) => /^kv\/?$/.test(path)))) {
     throw new UsageError("without a stack, --prune needs a prefix as its PATH, such as kv/config/orders");
   }

@@ -1,7 +1,7 @@
 // Turns the PATH arguments and --without into a filter on items. An item is declared if a file or consul:secretKeys
 // defines it.
 
-import { distance } from "fastest-levenshtein";
+import { closest, distance } from "fastest-levenshtein";
 import type { DesiredState } from "../../../lib/contents/desired";
 import { decodeFileName } from "../../../lib/contents/folder/names";
 import { directories, idOf, indexById, ItemRef, Kind, kinds, pathOf, splitName } from "../../../lib/consul/kinds/model";
@@ -58,8 +58,8 @@ export function select(desired: DesiredState, paths: readonly string[], without:
       if (path === undefined) return;
 
       const candidates = desired.items.flatMap((item) => [pathOf(item), item.file ?? ""]);
-      const similar = candidates.find((candidate) => distance(path, candidate) <= 2);
-      const hint = similar ? `. Did you mean ${similar}?` : "";
+      const similar = closest(path, ["", ...candidates]);
+      const hint = distance(path, similar) <= 2 ? `. Did you mean ${similar}?` : "";
       throw new Error(
         escapeControlCharacters(`${path} matches nothing in the folders or in Consul, or is ignored${hint}`, ""),
       );

@@ -69,8 +69,9 @@ const actions = {
 
   diff: async (operand, options, workspace) => {
     const { stack, since, secondOperand: to } = options;
-    if ((operand === undefined) === (since === undefined))
+    if ((operand === undefined) === (since === undefined)) {
       throw new UsageError("diff needs either SNAPSHOT or --since");
+    }
 
     const { diffFiles, diffSnapshots, diffWithCluster } = await import("./diff");
     const from = operand ?? "latest";

@@ -38,8 +38,9 @@ export class FakeKv {
     );
 
   private respond({ path, body }: Request): [number, unknown] {
-    if (path.startsWith("txn"))
+    if (path.startsWith("txn")) {
       return this.transact((JSON.parse(String(body)) as { KV: Operation }[]).map(({ KV }) => KV));
+    }
     if (path === "internal/acl/authorize") {
       const checks = JSON.parse(String(body)) as { Segment: string; Access: string }[];
       return [200, checks.map(({ Segment, Access }) => ({ Allow: this.isAllowed(Segment, Access) }))];

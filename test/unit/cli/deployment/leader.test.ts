@@ -58,7 +58,12 @@ describe("requireLeader", () => {
   });
 
   it("leaves an operation that holds the lock to its own retries", async () => {
-    const lock = createOperationLock({ send: respond('{"Results":[]}'), cluster: "", activity: "", onProgress() {} });
+    const lock = createOperationLock({
+      send: respond('{"Results":[]}'),
+      cluster: "",
+      activity: "",
+      onProgress: () => undefined,
+    });
     const slowWork = () => new Promise((resolve) => setTimeout(resolve, 50, "done"));
 
     await lock.hold();

@@ -110,6 +110,12 @@ describe("a push without a stack", () => {
     await rejects(plan(kv, {}, ["kv/app/old"]), /kv\/app\/old matches nothing/);
   });
 
+  it("suggests the nearest of many similar paths", async () => {
+    const files = { "kv/shop-1/data": "", "kv/shop-2/data": "" };
+
+    await rejects(plan(new FakeKv(), files, ["kv/shop-2/dta"]), /Did you mean kv\/shop-2\/data\?/);
+  });
+
   it("prunes under the prefix, except for locks and ignored keys", async () => {
     const kv = new FakeKv({ "app/a": "1", "app/old": "2", "app/state": "3", "app-2/b": "4" });
     kv.set("app/leader", "5", lockFlags[0]);

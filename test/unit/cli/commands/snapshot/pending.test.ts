@@ -1,14 +1,14 @@
 import { equal } from "assert/strict";
 import type { RestoreJob } from "../../../../../cli/commands/snapshot/comparison";
 import { createPendingRestore, findAgentsRoot, hasReplacedCa } from "../../../../../cli/commands/snapshot/pending";
-import { parsePendingRestore, PendingRestore } from "../../../../../lib/restore/records";
+import type { PendingRestore } from "../../../../../lib/restore/records";
 
 /** The record that a restore stores, if the cluster has this CA root and this unfinished restore when it starts. */
 function startRestore(rootId: string, unfinished?: PendingRestore): PendingRestore {
   const summary = { digest: "", counts: { keys: 0 }, meta: { Index: 1 } };
   const comparison = { snapshot: { id: "", summary }, capture: { summary }, isFullState: false };
   const job = { comparison, args: [], rootId: findAgentsRoot(unfinished, { rootId }) } as unknown as RestoreJob;
-  return parsePendingRestore(JSON.stringify(createPendingRestore(job, "run", "safety"))) as PendingRestore;
+  return createPendingRestore(job, "run", "safety");
 }
 
 describe("the agents' certificates after a restore", () => {
