@@ -79,6 +79,7 @@ describe("a Spring service on WebFlux", function () {
       const host = cluster.node("agent-1").address;
       cache = await startCache(host, { anyAgentIp: host, maxAgeSeconds: 3600, keyPrefixes: ["config/"] });
 
+      await cluster.api("server-1").delete("kv/config/?recurse");
       await putKey("gateway/region", "default");
       await putKey("gateway-live/region", "live");
       await putKey("application/tier", "default");

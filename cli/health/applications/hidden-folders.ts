@@ -41,15 +41,13 @@ function findHiddenFolders(
   catalog: readonly string[],
 ): string[] {
   const names = [sharedContext, ...catalog, ...entries.flatMap(({ services }) => services)];
-  const usesComma = ({ services }: Entry): boolean =>
-    services.some((service) => folders.some((folder) => folder.startsWith(`config/${service},`)));
 
   return folders.flatMap((folder) => {
     const context = findContext(folder, names);
     const sharedFolder = `config/${sharedContext}/`;
     const readers = entries.filter((entry) =>
       context === sharedContext
-        ? mayRead(entry, sharedFolder) && (folder.includes(",") || !usesComma(entry))
+        ? mayRead(entry, sharedFolder)
         : context !== undefined && matchesService(entry.services, context),
     );
 

@@ -19,19 +19,23 @@ type Benchmark = (binary: string, progress: Progress, commit?: string) => Promis
 
 const usualNode = { pods: 60, services: 10, callsPerSecond: 2 };
 const largeNode = { pods: 100, services: 20, callsPerSecond: 2 };
-const saturatedSeconds = 60;
 
 /** The rule in docs/operations/sizing.md. */
-const getMillicores = ({ pods, services }: typeof usualNode): number => Math.ceil((pods * services) / 3);
+const getMillicores = ({ pods, services }: typeof usualNode): number => Math.ceil((pods * services) / 2);
 
 const method = `Each pod has its own token, sends a heartbeat every 2 s, holds two watches, and calls each service twice \
 a second. A call looks up its service unless the last answer is less than 2 s old. Each service has three instances, and \
 every 2 s one instance is replaced.`;
 
-export const benchmarkUsualNode = benchmarkSaturatedNode(usualNode, 1000 * parseQuantity(prodCpuRequest), 5);
-export const benchmarkLargeNode = benchmarkSaturatedNode(largeNode, getMillicores(largeNode), 5);
-/** With the requests that environments other than `prod` have. */
-export const benchmarkOverloadedNode = benchmarkSaturatedNode(usualNode, 100, 3);
+const fiveRuns = { runs: 5, baselineRuns: 3, seconds: 60 };
+
+export const benchmarkUsualNode = benchmarkSaturatedNode(usualNode, [1000 * parseQuantity(prodCpuRequest)], fiveRuns);
+export const benchmarkLargeNode = benchmarkSaturatedNode(largeNode, [getMillicores(largeNode)], fiveRuns);
+export const benchmarkOverloadedNode = benchmarkSaturatedNode(usualNode, [200, 100], {
+  runs: 3,
+  baselineRuns: 3,
+  seconds: 30,
+});
 
 function listTargets({ cluster }: SpringNode, commit: string | undefined): Target[] {
   const earlier = commit === undefined ? [] : [{ name: commit, buildFiles: loadBuilder(commit, cluster.tempDir) }];
@@ -59,38 +63,44 @@ async function measureInTurns(
   return outcomes;
 }
 
-/** @param runs of this commit. A baseline has three. */
-function benchmarkSaturatedNode(shape: typeof usualNode, millicores: number, runs: number): Benchmark {
+function benchmarkSaturatedNode(
+  shape: typeof usualNode,
+  requests: readonly number[],
+  { runs, baselineRuns, seconds }: typeof fiveRuns,
+): Benchmark {
   return async (binary, progress, commit) => {
     await using node = await SpringNode.start(binary);
     const targets = [...listTargets(node, commit), { name: "the agent, without a cache" }];
-    const runsByTarget = new Map(targets.map((target, index) => [target, index === 0 ? runs : 3]));
-    const outcomes = await measureInTurns(
-      node,
-      { ...shape, millicores, seconds: saturatedSeconds },
-      runsByTarget,
-      progress,
-    );
+    const runsByTarget = new Map(targets.map((target, index) => [target, index === 0 ? runs : baselineRuns]));
 
-    const rows = [...outcomes].map(([{ name, buildFiles }, all]) => {
-      const list = (read: (outcome: Outcome) => number, digits = 0) =>
-        all.map((outcome) => read(outcome).toFixed(digits)).join(", ");
-      return [
-        name,
-        list(({ expired }) => expired),
-        buildFiles ? list(({ failedProbes }) => failedProbes) : "–",
-        list(({ answersPerSecond }) => answersPerSecond),
-        list(({ oldAnswers, answers }) => (100 * oldAnswers) / Math.max(1, answers)),
-        list(({ lastCallSeconds }) => lastCallSeconds, 1),
-      ];
-    });
+    const rows: string[][] = [];
+    for (const millicores of requests) {
+      const outcomes = await measureInTurns(node, { ...shape, millicores, seconds }, runsByTarget, progress);
+      rows.push(...[...outcomes].map(([target, all]) => [`${millicores}m`, ...formatRuns(target, all)]));
+    }
 
-    const header = ["expired heartbeats", "failed probes", "answers a second, within 3 s", "old answers, %"];
-    const table = formatMarkdownTable(["", ...header, "last call to a replaced instance, s"], rows);
-    const setUp = `${shape.pods} pods call ${shape.services} services each. CPU quotas hold the agent and the cache to \
-${millicores}m each for ${saturatedSeconds} s, which is the least that a saturated node gives them. A cell has a figure for each run.`;
-    return `${table}\n\n${setUp} ${method}`;
+    const results = ["expired heartbeats", "failed probes", "answers a second, within 3 s", "old answers, %"];
+    const header = ["request", "", ...results, "last call to a replaced instance, s", "server's millicores before"];
+    const setUp = `${shape.pods} pods call ${shape.services} services each. For ${seconds} s, CPU quotas hold the agent and the \
+cache to their request, which is the least that a saturated node gives them. A cell has a figure for each run. The last \
+column is for the same load without quotas, so a higher figure shows that the host's CPU was slower in that run.`;
+    return `${formatMarkdownTable(header, rows)}\n\n${setUp} ${method}`;
   };
+}
+
+function formatRuns({ name, buildFiles }: Target, outcomes: readonly Outcome[]): string[] {
+  const list = (read: (outcome: Outcome) => number, digits = 0): string =>
+    outcomes.map((outcome) => read(outcome).toFixed(digits)).join(", ");
+
+  return [
+    name,
+    list(({ expired }) => expired),
+    buildFiles ? list(({ failedProbes }) => failedProbes) : "–",
+    list(({ answersPerSecond }) => answersPerSecond),
+    list(({ oldAnswers, answers }) => (100 * oldAnswers) / Math.max(1, answers)),
+    list(({ lastCallSeconds }) => lastCallSeconds, 1),
+    list(({ serverMillicoresBefore }) => serverMillicoresBefore),
+  ];
 }
 
 export const benchmarkCpuUsage: Benchmark = async (binary, progress, commit) => {

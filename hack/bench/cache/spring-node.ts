@@ -38,6 +38,8 @@ export interface Outcome {
   readonly failedProbes: number;
   /** The longest time for which an instance was called after it had been hidden. */
   readonly lastCallSeconds: number;
+  /** Before the quotas. The load is the same then for each run, so this shows how slow the host's CPU was. */
+  readonly serverMillicoresBefore: number;
   readonly millicores: Readonly<Record<"cache" | "agent" | "server", number>>;
 }
 
@@ -135,8 +137,11 @@ export class SpringNode implements AsyncDisposable {
         if (missed !== undefined) lastCallMs = Math.max(lastCallMs, performance.now() - missed.time);
       },
     });
+    const serverBefore = meterCpu(cluster.pid("server-1"));
     await sleep(1000 * warmUpSeconds);
+    const serverMillicoresBefore = serverBefore();
 
+    const logStart = cluster.logs("agent-1").length;
     const pids = { cache: cachePid, agent: cluster.pid("agent-1"), server: cluster.pid("server-1") };
     using quotas = new DisposableStack();
     for (const pid of [pids.cache, pids.agent]) {
@@ -144,7 +149,6 @@ export class SpringNode implements AsyncDisposable {
     }
 
     replies.length = 0;
-    const logStart = cluster.logs("agent-1").length;
     const [cache, agent, server] = [meterCpu(pids.cache), meterCpu(pids.agent), meterCpu(pids.server)];
     const period = AbortSignal.timeout(1000 * seconds);
     const probes = cachePid === undefined ? 0 : this.countFailedProbes(period);
@@ -163,6 +167,7 @@ export class SpringNode implements AsyncDisposable {
           .match(/missed TTL.*app-\d+/g),
       ).size,
       lastCallSeconds: lastCallMs / 1000,
+      serverMillicoresBefore,
       millicores: { cache: cache(), agent: agent(), server: server() },
     };
     await changing;

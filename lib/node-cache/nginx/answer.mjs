@@ -45,7 +45,7 @@ function isFiltered(answer) {
 /** @param {Answer} answer @param {number} ageMs @returns {Answer} with the headers that show it to be old */
 function markAsOld(answer, ageMs) {
   const headers = Object.entries({ "X-Consul-Cache": "stale", Age: String(Math.max(0, Math.floor(ageMs / 1000))) });
-  return create(answer.position, answer.status, answer.headers.concat(headers), answer.body);
+  return Object.assign({}, answer, { headers: answer.headers.concat(headers) });
 }
 
 /** @param {Answer} answer @param {string} index @returns {Answer} */

@@ -61,11 +61,7 @@ async function route(request) {
   token.move(request);
 
   const lookup = lookups.parse(request);
-  const recent = lookup && overload.findRecentAnswer(request, lookup);
-  if (recent !== undefined) {
-    failover.send(request, "overload", recent);
-    return;
-  }
+  if (lookup !== undefined && overload.respond(request, lookup)) return;
 
   // The store must be able to read the answer.
   if (lookup !== undefined) request.variables.agent_encoding = "";

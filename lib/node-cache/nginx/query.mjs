@@ -66,7 +66,10 @@ function start(request, source, lookup) {
 /** Stores the answer, even if it arrives after the client has got another. @param {Lookup} lookup @param {Query} query */
 async function saveAnswer(lookup, query) {
   await query.done;
-  if (query.isUsable) store.save(lookup, query.answer, Date.now() - query.startedAt);
+  if (!query.isUsable) return;
+
+  store.save(lookup, query.answer);
+  store.confirmIndex(lookup, query.answer, query.startedAt);
 }
 
 export default { start, saveAnswer };

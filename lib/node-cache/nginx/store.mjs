@@ -14,6 +14,8 @@ import sequence from "./sequence.mjs";
 const maxBodyBytes = 1024 * 1024;
 /** A held key, or a key with the flags of a lock or a semaphore of Consul's Go client. */
 const lockPattern = /"Session":\s*"|"Flags":\s*(3304740253564472344|16210313421097356768)/;
+/** The index of these changes whenever their data does, and is the same for every token. */
+const indexedPath = /^\/v1\/(health|catalog)\//;
 /** When the dictionary is full, each attempt evicts a few entries. */
 const maxWriteAttempts = 1000;
 /** Paths that differ only after this many characters invalidate each other. */
@@ -107,7 +109,7 @@ function isOvertaken(lookup, answer) {
 
 /**
  * @param {Lookup} lookup @param {Answer} answer a denial or an answer that is behind only if that has been confirmed
- * @param {number} [ageMs] of a server's copy, or since the query was sent
+ * @param {number} [ageMs] of a server's copy
  */
 function save(lookup, answer, ageMs) {
   if (answer.status === 403) mark(String(answer.body).includes("ACL not found") ? lookup.tokenKey : lookup.pathKey);
@@ -156,6 +158,24 @@ function servesIndex(lookup, index) {
   return stored !== undefined && stored.index === index;
 }
 
+/** @param {Lookup} lookup @param {Answer} answer @returns {string} */
+function getIndexKey(lookup, answer) {
+  return `${answer.index}${lookup.answerKey.slice(lookup.tokenKey.length)}`;
+}
+
+/**
+ * One token's answer shows that the answers of other tokens are still current, if they have the same index.
+ * @param {Lookup} lookup @param {Answer} answer @param {number} time when the query was sent
+ */
+function confirmIndex(lookup, answer, time) {
+  if (answer.index && indexedPath.test(lookup.url.path)) ngx.shared.indexes.set(getIndexKey(lookup, answer), time);
+}
+
+/** @param {Lookup} lookup @param {Answer} answer @returns {number} NaN unless its index was confirmed recently */
+function getIndexAgeMs(lookup, answer) {
+  return Date.now() - ngx.shared.indexes.get(getIndexKey(lookup, answer));
+}
+
 /** Applies the rules for stored answers to a follower's copy. @param {Lookup} lookup @param {Answer} answer @returns {boolean} */
 function allowsCopy(lookup, answer) {
   const entry = readEntry(lookup) || { position: 0, hasLock: false };
@@ -175,5 +195,7 @@ export default {
   save,
   load,
   servesIndex,
+  confirmIndex,
+  getIndexAgeMs,
   allowsCopy,
 };

@@ -7,6 +7,7 @@ const movableParameter = /^[^=]+(=([\w.~=/:@-]|%(2[1-9a-f]|[3-6][0-9a-f]|7[0-9a-
 /** @param {NginxHTTPRequest} request @returns {{ uri: string, token: string } | undefined} undefined to change nothing */
 function extract(request) {
   const uri = request.variables.request_uri;
+  if (!uri.includes("token") && !uri.includes("%")) return undefined;
   // Bytes that are not UTF-8 would not survive as a string.
   if (!uri.startsWith("/v1/") || uri.includes("\ufffd")) return undefined;
 

@@ -110,8 +110,8 @@ class SharedDictionary {
     return this.get(key) !== undefined;
   }
 
-  set(key: string, value: string | number): void {
-    this.entries.set(key, { value, expiresAt: Date.now() + this.timeoutMs });
+  set(key: string, value: string | number, timeoutMs = this.timeoutMs): void {
+    this.entries.set(key, { value, expiresAt: Date.now() + timeoutMs });
   }
 
   incr(key: string, delta: number): number {
@@ -143,7 +143,8 @@ class FakeNginx {
     const shared = {
       answers: new SharedDictionary(3_600_000),
       counters: new SharedDictionary(),
-      overload: new SharedDictionary(3000),
+      indexes: new SharedDictionary(10_000),
+      overload: new SharedDictionary(5000),
       quorum: new SharedDictionary(30_000),
       registrations: new SharedDictionary(30_000),
       timeouts: new SharedDictionary(30_000),

@@ -1,4 +1,5 @@
 import assert from "assert/strict";
+import { mock } from "node:test";
 import { atIndex, callScript, createRequest, delayed, useFakeNginx } from "../../../support/fakes/nginx";
 
 const service = "/v1/health/service/orders";
@@ -6,19 +7,26 @@ const late = { turnMs: 50 };
 
 describe("a cache that lacks CPU", () => {
   const nginx = useFakeNginx();
+  let random: number;
 
-  /** Has a long turn of the event loop every second. */
-  async function overloadFor(seconds: number): Promise<void> {
-    for (let count = 0; count < seconds; count++) {
+  beforeEach(() => {
+    random = 0.5;
+    mock.method(Math, "random", () => random);
+  });
+
+  /** Has four long turns of the event loop in each second. */
+  async function overloadFor(durationMs: number): Promise<void> {
+    for (let elapsedMs = 0; elapsedMs < durationMs; elapsedMs += 250) {
       await nginx.send("/v1/catalog/nodes?index=1", late);
-      await nginx.advance(1000);
+      await nginx.advance(250);
     }
   }
 
+  /** The agent then gives another body with the same index. */
   async function store(...paths: string[]): Promise<void> {
     nginx.local = atIndex(5, "stored");
     for (const path of paths) await nginx.send(path);
-    nginx.local = atIndex(6, "current");
+    nginx.local = atIndex(5, "current");
     nginx.fetched = [];
   }
 
@@ -31,54 +39,112 @@ describe("a cache that lacks CPU", () => {
   it("answers health and the catalog from its store, and counts that apart from an outage", async () => {
     const paths = [service, "/v1/catalog/services"];
     await store(...paths);
-    await overloadFor(1);
+    await overloadFor(500);
     assert.doesNotMatch(readMetrics(), /overload_age/);
 
-    for (const path of paths) assert.equal(await nginx.send(path, late), "200 stored (stale)");
+    for (const path of paths) assert.equal(await nginx.send(path), "200 stored (stale)");
     await nginx.advance(7000);
 
     assert.deepEqual(nginx.fetched, []);
     assert.match(readMetrics(), /"stale"} 0\n.*"failed"} 0\n.*"overload"} 2\n[^]*^\w+overload_age_seconds 7$/m);
   });
 
-  it("asks the agent as soon as it has caught up", async () => {
+  it("asks the agent during short turns, and during a burst even if there was another one before", async () => {
     await store(service);
-    await overloadFor(1);
 
-    assert.equal(await nginx.send(service, { turnMs: 49 }), "200 current");
+    for (const [turnMs, pauseMs] of [
+      [49, 500],
+      [49, 500],
+      [50, 1000],
+      [50, 249],
+      [50, 1],
+    ] as const) {
+      assert.equal(await nginx.send(service, { turnMs }), "200 current");
+      await nginx.advance(pauseMs);
+    }
+    assert.equal(await nginx.send(service, late), "200 current (stale)");
   });
 
-  it("asks the agent during a short burst, also if there was another one before", async () => {
-    await overloadFor(1);
-    await nginx.advance(2000);
-    await store(service, `${service}?tag=a`);
+  it("continues until no turn has taken 15 ms for 5 s", async () => {
+    await overloadFor(500);
+    await store(service);
 
-    assert.equal(await nginx.send(service, late), "200 current");
-    await nginx.advance(999);
-    assert.equal(await nginx.send(`${service}?tag=a`, late), "200 current");
+    for (const turnMs of [15, 14]) {
+      await nginx.advance(4000);
+      assert.match(await nginx.send(service, { turnMs }), /stale/);
+    }
+    await nginx.advance(1000);
+    assert.equal(await nginx.send(service), "200 current");
   });
 
-  it("asks the agent for keys, watches, lookups that limit their age, and other tokens", async () => {
-    const keys = ["/v1/kv/config/orders/data", "/v1/kv/config/orders/?recurse", "/v1/kv/config/orders/data?stale"];
-    await store(service, ...keys);
-    await overloadFor(1);
+  it("asks the agent for keys, prepared queries and watches", async () => {
+    const keys = ["data", "?recurse", "data?stale"].map((query) => `/v1/kv/config/orders/${query}`);
+    const paths = [...keys, "/v1/query/orders/execute"];
+    await store(service, ...paths);
+    await overloadFor(500);
 
-    assert.equal(await nginx.send(`${service}?index=5`, late), "@watch");
-    assert.equal(await nginx.send(service, { ...late, headers: { "Cache-Control": "max-age=9" } }), "200 current");
-    for (const path of [...keys, `${service}?consistent`, `${service}?max_stale=9s`, `${service}?token=other`]) {
-      assert.equal(await nginx.send(path, late), "200 current", path);
+    assert.equal(await nginx.send(`${service}?index=5`), "@watch");
+    for (const path of paths) assert.equal(await nginx.send(path), "200 current", path);
+  });
+
+  it("asks the agent for a lookup that limits its age, and for a token that has no answer", async () => {
+    await store(service);
+    await overloadFor(500);
+
+    assert.equal(await nginx.send(service, { headers: { "Cache-Control": "max-age=9" } }), "200 current");
+    for (const query of ["consistent", "max_stale=9s", "token=other"]) {
+      assert.equal(await nginx.send(`${service}?${query}`), "200 current", query);
     }
   });
 
+  it("refreshes an answer after it has sent it: always after 3 s, and otherwise for one lookup in ten", async () => {
+    await store(service);
+    await overloadFor(3250);
+    assert.equal(await nginx.send(service), "200 stored (stale)");
+    assert.equal(await nginx.send(service), "200 current (stale)");
+    assert.deepEqual(nginx.fetched, [`local ${service}`]);
+
+    random = 0.09;
+    await nginx.send(service);
+    assert.equal(nginx.fetched.length, 2);
+  });
+
   it("serves no answer that would outlast a drain of 10 s, counted from when the agent was asked", async () => {
-    const paths = Array.from({ length: 30 }, (_, number) => `${service}?tag=${number}`);
-    nginx.local = delayed(900, atIndex(5, "stored"));
-    await nginx.waitFor(Promise.all(paths.map((path) => callScript("handlers", "route", createRequest(path)))));
+    nginx.local = delayed(775, atIndex(5, "stored"));
+    await nginx.send(service);
     nginx.local = atIndex(6, "current");
+    await overloadFor(5250);
 
-    await overloadFor(5);
-    await nginx.advance(101);
+    assert.equal(await nginx.send(service), "200 current");
+  });
 
-    for (const path of paths) assert.equal(await nginx.send(path, late), "200 current");
+  describe("with answers for two tokens", () => {
+    const [first, second] = [`${service}?token=first`, `${service}?token=second`];
+
+    async function refreshSecond(afterMs: number, index: number): Promise<void> {
+      await store(first, second);
+      await overloadFor(afterMs);
+      nginx.local = atIndex(index, "current");
+      await nginx.send(second);
+    }
+
+    it("keeps serving a token's own answer while the other's shows the same index", async () => {
+      await refreshSecond(30_000, 5);
+      const { sentBody, headersOut } = await nginx.route(first);
+
+      assert.deepEqual({ body: sentBody, age: headersOut.Age }, { body: "stored", age: "0" });
+    });
+
+    it("stops after 6 s if the other's has another index", async () => {
+      await refreshSecond(6250, 6);
+
+      assert.equal(await nginx.send(first), "200 current");
+    });
+
+    it("stops after 30 s, because the token may have been revoked", async () => {
+      await refreshSecond(30_250, 5);
+
+      assert.equal(await nginx.send(first), "200 current");
+    });
   });
 });

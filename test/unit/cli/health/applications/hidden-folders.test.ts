@@ -68,10 +68,10 @@ describe("the folders that status reports as hidden", () => {
       ["application-prod", "shop-cart-prod"],
       ["application-prod: shop"],
     ],
-    "a shared profile, and a service that uses the comma": [
+    "a shared profile": [
       [orders, { name: "billing", preset: "spring" }],
-      ["application-prod", "billing,prod"],
-      ["application-prod: orders"],
+      ["application-prod"],
+      ["application-prod: orders billing"],
     ],
     "a service that may not read the shared folder": [
       [{ name: "orders", services: ["orders"], kv: { read: ["config/orders/"] } }],
