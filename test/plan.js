@@ -32,7 +32,8 @@ const core = {
   "the cache's answers during faults": ["system/node-cache-history"],
   "the move of a server out of a lost zone": ["engine/zone-outage"],
   "restore and recovery": ["local/snapshot-restore", "local/recover", "local/restore-model"],
-  "an interrupted operation": ["local/recover-interrupted", "local/rotate-interrupted", "local/recover-disk-full"],
+  "an interrupted operation": ["local/recover-interrupted", "local/rotate-interrupted", "local/recover-disk-full", "local/restore-interrupted"],
+  "a team's configuration": ["local/team-configuration", "local/contents-hotfix"],
   rotation: ["local/rotate", "program/reverted-stack-file"],
   "tokens and their permissions": [
     "local/grants",
@@ -164,6 +165,8 @@ const table = {
   "local/spring-app": { tier: "release", needs: ["spring-app", "spring-stock", "nodes"] },
   "local/spring-team": { tier: "release", needs: ["spring-stock"] },
   "local/spring-webflux": { tier: "release", needs: ["spring-gateway", "nodes"] },
+  "local/spring-grpc": { tier: "release", needs: ["spring-grpc"] },
+  "local/spring-from-nacos": { tier: "release", needs: ["spring-stock"] },
   "local/spring-gateway": { tier: "release", needs: ["spring-gateway"] },
   "local/start-apps": { tier: "release", needs: ["spring-stock"] },
   "local/spring-retry": { tier: "release", needs: ["spring-caller"] },
@@ -173,7 +176,7 @@ const table = {
   },
   "local/spring-settings": {
     tier: "release",
-    needs: ["spring-stock", "spring-stock-5.0", "spring-stock-4.3", "spring-stock-3.1", "spring-stock-2.2"],
+    needs: ["spring-stock", "spring-stock-5.0", "spring-stock-4.3", "spring-stock-3.1", "spring-stock-3.1.4", "spring-stock-2.2"],
   },
   "local/node-app": { tier: "release", needs: ["node-app"] },
   "local/go-app": { tier: "release", needs: ["go-app"] },
