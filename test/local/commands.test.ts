@@ -54,6 +54,11 @@ describe("documented commands on a local cluster", function () {
     [findCommand("examples/catalog-sync/README.md", "Register an external service", "curl").command]: {
       expected: /^true$/,
     },
+    // While the port is open, the command that checks it gets a response.
+    "curl --max-time 5 http://NODE_ADDRESS:8500/v1/status/leader": {
+      placeholders: () => Promise.resolve({ NODE_ADDRESS: cluster.node("agent-1").address }),
+      expected: /:8300"/,
+    },
     "consul members": { expected: /^agent-3 +127\.\d+\.\d+\.23:8301 +alive +client +1\./m },
     "consul catalog services": { expected: /^consul-members$/m },
     "consul kv get -recurse -keys | wc -l": {
@@ -162,7 +167,7 @@ describe("documented commands on a local cluster", function () {
   );
 
   it("get the management token from their own section, unless they are anonymous lookups", async () => {
-    const anonymous = /^consul (members|catalog services)$/;
+    const anonymous = /^consul (members|catalog services)$|\/status\/leader$/;
     const privileged = operatorCommands.filter(({ command }) => !anonymous.test(command));
     ok(privileged.length > 0);
     deepEqual(
