@@ -32,7 +32,12 @@ const core = {
   "the cache's answers during faults": ["system/node-cache-history"],
   "the move of a server out of a lost zone": ["engine/zone-outage"],
   "restore and recovery": ["local/snapshot-restore", "local/recover", "local/restore-model"],
-  "an interrupted operation": ["local/recover-interrupted", "local/rotate-interrupted", "local/recover-disk-full", "local/restore-interrupted"],
+  "an interrupted operation": [
+    "local/recover-interrupted",
+    "local/rotate-interrupted",
+    "local/recover-disk-full",
+    "local/restore-interrupted",
+  ],
   "a team's configuration": ["local/team-configuration", "local/contents-hotfix"],
   rotation: ["local/rotate", "program/reverted-stack-file"],
   "tokens and their permissions": [
@@ -176,7 +181,14 @@ const table = {
   },
   "local/spring-settings": {
     tier: "release",
-    needs: ["spring-stock", "spring-stock-5.0", "spring-stock-4.3", "spring-stock-3.1", "spring-stock-3.1.4", "spring-stock-2.2"],
+    needs: [
+      "spring-stock",
+      "spring-stock-5.0",
+      "spring-stock-4.3",
+      "spring-stock-3.1",
+      "spring-stock-3.1.4",
+      "spring-stock-2.2",
+    ],
   },
   "local/node-app": { tier: "release", needs: ["node-app"] },
   "local/go-app": { tier: "release", needs: ["go-app"] },

@@ -55,7 +55,10 @@ describe("each rotation, killed in every step and resumed", function () {
     },
     ca: () => {
       const old = local.readFile("ca.pem").trim();
-      return Promise.resolve(() => Promise.resolve(ok(!local.readFile("ca.pem").includes(old))));
+      return Promise.resolve(() => {
+        ok(!local.readFile("ca.pem").includes(old));
+        return Promise.resolve();
+      });
     },
   } satisfies Record<string, Witness>;
 
@@ -92,7 +95,10 @@ describe("each rotation, killed in every step and resumed", function () {
   async function finish(args: readonly string[]): Promise<void> {
     const { status, stdout, stderr } = await start("rotate", ...args, "--yes").result;
     await expectApplicationWorks();
-    if (!stdout.includes("Give orders its new token")) return equal(status, 0, stdout + stderr);
+    if (!stdout.includes("Give orders its new token")) {
+      equal(status, 0, stdout + stderr);
+      return;
+    }
 
     appToken = await readAppToken();
     await expectApplicationWorks();

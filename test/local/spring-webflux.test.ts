@@ -118,8 +118,9 @@ describe("a Spring service on WebFlux", function () {
 
       deepEqual(await launchAs({ preset: "spring", kv: { read } }), []);
       await waitUntilStarted();
-      for (const name of ["region", "tier"])
+      for (const name of ["region", "tier"]) {
         await cluster.waitFor(`${name} is wrong`, () => assertProperty(name, "live"));
+      }
     });
 
     it("starts without the shared folders if it may not read them", async () => {

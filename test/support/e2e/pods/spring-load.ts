@@ -128,9 +128,11 @@ export async function runBackgroundTasks(pod: PodClient, id: string, signal: Abo
 
   async function watch(path: string): Promise<void> {
     await sleep(Math.random() * 3000);
-    for (let index = 1; !signal.aborted; await sleep(1000)) {
+    let index = 1;
+    while (!signal.aborted) {
       const reply = await pod.send("GET", `${path}&index=${index}`);
       if (reply.status !== 0) index = reply.index;
+      await sleep(1000);
     }
   }
 
@@ -178,10 +180,12 @@ export async function runCalls(
   }
 
   const start = performance.now();
-  for (let count = 0; !signal.aborted; await sleep(2)) {
+  let count = 0;
+  while (!signal.aborted) {
     for (; count < (callers.length * callsPerSecond * (performance.now() - start)) / 1000; count++) {
       const caller = callers[Math.floor(Math.random() * callers.length)];
       if (caller !== undefined) void call(caller);
     }
+    await sleep(2);
   }
 }

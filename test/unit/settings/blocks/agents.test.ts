@@ -17,8 +17,9 @@ function readCpuRequests(environment: string, agent?: object, cache?: object): o
 describe("the CPU requests of the agent and the cache", () => {
   it("are higher in prod", () => {
     deepEqual(readCpuRequests("prod"), { agent: "300m", cache: "300m" });
-    for (const environment of ["staging", "dev"])
+    for (const environment of ["staging", "dev"]) {
       deepEqual(readCpuRequests(environment), { agent: "100m", cache: "100m" });
+    }
   });
 
   it("stay as they are set in prod, each by itself", () => {
