@@ -252,4 +252,4 @@ async function respond(request, lookup) {
   }
 }
 
-export default { respond, send };
+export default { respond };

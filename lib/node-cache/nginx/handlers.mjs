@@ -59,10 +59,9 @@ function closesOnError(lookup) {
 async function route(request) {
   request.variables.position = sequence.next();
   token.move(request);
+  if (overload.respond(request)) return;
 
   const lookup = lookups.parse(request);
-  if (lookup !== undefined && overload.respond(request, lookup)) return;
-
   // The store must be able to read the answer.
   if (lookup !== undefined) request.variables.agent_encoding = "";
   if (lookup !== undefined && survivesOutage(lookup)) request.variables.watch_fallback = "@discovery_watch_other";

@@ -79,6 +79,12 @@ function parse(request) {
   };
 }
 
+/** @param {NginxHTTPRequest} request @returns {string} equal for two reads only if they are the same lookup */
+function hashRequest(request) {
+  const headers = identityHeaders.concat("x-consul-token", "cache-control").map((name) => request.headersIn[name]);
+  return hash([request.variables.request_uri, headers]);
+}
+
 /**
  * A new leader answers these before it has applied its log, so the cache sends them as consistent reads.
  * @param {Lookup} lookup @returns {boolean} whether it reads or watches keys in the default consistency mode
@@ -120,6 +126,7 @@ function formatConsistent(lookup) {
 export default {
   listKvPrefixes,
   parse,
+  hashRequest,
   isLeaderRead,
   isPlainKeyRead,
   isList,

@@ -1,7 +1,8 @@
 // Answers discovery from the store while the cache lacks CPU. A late answer would multiply the load, because each call
 // of a Spring service sends its own lookup until one has been answered, and heartbeats would then expire.
-import answers from "./answer.mjs";
-import failover from "./failover.mjs";
+import lookups from "./lookup.mjs";
+import metrics from "./metrics.mjs";
+import preparedAnswers from "./prepared.mjs";
 import queries from "./query.mjs";
 import store from "./store.mjs";
 
@@ -14,8 +15,7 @@ const maxGapMs = 1000;
 const maxAgeMs = 6000;
 /** As long as an agent caches a token's permissions. */
 const maxStoredMs = 30000;
-/** The share of lookups that refresh an answer before it is half as old as it may be. */
-const refreshShare = 0.1;
+const refreshAfterMs = 1500;
 
 /**
  * nginx sets $msec once in each turn of its event loop. An overload ends when its key expires, 5 s after the last long turn.
@@ -36,19 +36,42 @@ function lacksCpu(request) {
   return true;
 }
 
-/** @param {NginxHTTPRequest} request @param {import("./lookup.mjs").Lookup} lookup @returns {boolean} whether it has responded */
-function respond(request, lookup) {
-  if (!lacksCpu(request) || lookup.isBlocking) return false;
+/**
+ * One token's query confirms the index for all. Once the index has changed, each token needs its own new answer.
+ * @param {import("./prepared.mjs").Prepared} answer @param {number} ageMs @returns {boolean} whether this lookup refreshes it
+ */
+function claimRefresh(answer, ageMs) {
+  // Answers that were stored together must not expire together.
+  const expiresSoon = Date.now() - answer.time > maxStoredMs * (1 - Math.random() / 3);
+  const needsOwnAnswer = expiresSoon || ngx.shared.indexes.get(answer.queryKey) !== answer.index;
+  if (!needsOwnAnswer && ageMs <= refreshAfterMs) return false;
 
-  const stored = store.load(Object.assign({}, lookup, { maxAgeMs: Math.min(lookup.maxAgeMs, maxStoredMs) }));
-  const ageMs = stored === undefined ? NaN : store.getIndexAgeMs(lookup, stored);
-  if (!(ageMs <= maxAgeMs)) return false;
+  const claim = `refresh ${needsOwnAnswer ? answer.answerKey : answer.queryKey}`;
+  if (ngx.shared.trials.has(claim)) return false;
+
+  ngx.shared.trials.set(claim, 1, refreshAfterMs);
+  return true;
+}
+
+/** @param {NginxHTTPRequest} request @returns {boolean} whether it has responded */
+function respond(request) {
+  if (!lacksCpu(request) || request.method !== "GET" || !store.indexedPath.test(request.uri)) return false;
+
+  const answer = preparedAnswers.load(request);
+  const ageMs = answer === undefined ? NaN : Date.now() - ngx.shared.indexes.get(`${answer.index}${answer.queryKey}`);
+  const storedLimitMs = Math.min(maxStoredMs, 1000 * Number(request.variables.max_age_seconds));
+  if (!(ageMs <= maxAgeMs) || Date.now() - answer.time > storedLimitMs) return false;
 
   // The client does not wait for this.
-  const needsRefresh = ageMs > maxAgeMs / 2 || Math.random() < refreshShare;
-  if (needsRefresh) queries.saveAnswer(lookup, queries.start(request, "local", lookup));
+  if (claimRefresh(answer, ageMs)) {
+    const lookup = lookups.parse(request);
+    queries.saveAnswer(lookup, queries.start(request, "local", lookup));
+  }
 
-  failover.send(request, "overload", answers.markAsOld(stored, ageMs));
+  answer.headers.forEach((header) => (request.headersOut[header[0]] = header[1]));
+  request.headersOut.Age = String(Math.floor(ageMs / 1000));
+  metrics.countLookup("overload");
+  request.return(200, answer.body);
   return true;
 }
 

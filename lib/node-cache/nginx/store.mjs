@@ -47,6 +47,11 @@ function isMarkedSince(marker, position) {
   return Number(ngx.shared.answers.get(marker)) > position;
 }
 
+/** @param {string[]} markers @param {number} position @returns {boolean} */
+function isAnyMarkedSince(markers, position) {
+  return ngx.shared.counters.get("last marker") > position && markers.some((marker) => isMarkedSince(marker, position));
+}
+
 /** A KV prefix can end anywhere, not only at a slash. @param {string} path @returns {string[]} the longest first */
 function listPrefixes(path) {
   const prefixes = [];
@@ -69,8 +74,7 @@ function isInvalidatedSince(lookup, position) {
   const kind = lookups.isList(lookup) ? "list" : "key";
   const trees = prefixes.map((prefix) => `tree ${prefix}`);
 
-  const markers = [lookup.tokenKey, lookup.pathKey, `${kind} ${prefixes[0]}`].concat(trees);
-  return markers.some((marker) => isMarkedSince(marker, position));
+  return isAnyMarkedSince([lookup.tokenKey, lookup.pathKey, `${kind} ${prefixes[0]}`].concat(trees), position);
 }
 
 /** @param {Lookup} lookup @returns {Entry | undefined} even if it may not be served */
@@ -118,6 +122,7 @@ function save(lookup, answer, ageMs) {
   const position = answers.isFiltered(answer) ? mark(lookup.pathKey) : answer.position;
 
   // An answer that is not stored still replaces the previous one.
+  ngx.shared.answers.delete(`prepared ${lookup.answerKey}`);
   const isLarge = answer.body === undefined || answer.body.length > maxBodyBytes;
   const hasLock = lookup.isKv && !isLarge && lockPattern.test(String(answer.body));
   if (isLarge || hasLock) ngx.shared.answers.delete(`content ${lookup.answerKey}`);
@@ -158,9 +163,9 @@ function servesIndex(lookup, index) {
   return stored !== undefined && stored.index === index;
 }
 
-/** @param {Lookup} lookup @param {Answer} answer @returns {string} */
-function getIndexKey(lookup, answer) {
-  return `${answer.index}${lookup.answerKey.slice(lookup.tokenKey.length)}`;
+/** @param {Lookup} lookup @returns {string} the same for every token */
+function getQueryKey(lookup) {
+  return lookup.answerKey.slice(lookup.tokenKey.length);
 }
 
 /**
@@ -168,12 +173,10 @@ function getIndexKey(lookup, answer) {
  * @param {Lookup} lookup @param {Answer} answer @param {number} time when the query was sent
  */
 function confirmIndex(lookup, answer, time) {
-  if (answer.index && indexedPath.test(lookup.url.path)) ngx.shared.indexes.set(getIndexKey(lookup, answer), time);
-}
+  if (!answer.index || !indexedPath.test(lookup.url.path)) return;
 
-/** @param {Lookup} lookup @param {Answer} answer @returns {number} NaN unless its index was confirmed recently */
-function getIndexAgeMs(lookup, answer) {
-  return Date.now() - ngx.shared.indexes.get(getIndexKey(lookup, answer));
+  ngx.shared.indexes.set(getQueryKey(lookup), answers.getIndex(answer));
+  ngx.shared.indexes.set(`${answer.index}${getQueryKey(lookup)}`, time);
 }
 
 /** Applies the rules for stored answers to a follower's copy. @param {Lookup} lookup @param {Answer} answer @returns {boolean} */
@@ -186,7 +189,9 @@ function allowsCopy(lookup, answer) {
 
 export default {
   maxBodyBytes,
+  indexedPath,
   write,
+  isAnyMarkedSince,
   invalidate,
   readEntry,
   isBehind,
@@ -195,7 +200,7 @@ export default {
   save,
   load,
   servesIndex,
+  getQueryKey,
   confirmIndex,
-  getIndexAgeMs,
   allowsCopy,
 };

@@ -7,12 +7,8 @@ const late = { turnMs: 50 };
 
 describe("a cache that lacks CPU", () => {
   const nginx = useFakeNginx();
-  let random: number;
 
-  beforeEach(() => {
-    random = 0.5;
-    mock.method(Math, "random", () => random);
-  });
+  beforeEach(() => mock.method(Math, "random", () => 0.5));
 
   /** Has four long turns of the event loop in each second. */
   async function overloadFor(durationMs: number): Promise<void> {
@@ -97,16 +93,44 @@ describe("a cache that lacks CPU", () => {
     }
   });
 
-  it("refreshes an answer after it has sent it: always after 3 s, and otherwise for one lookup in ten", async () => {
+  it("keeps an answer that it has sent from other tokens, and from a lookup that limits its age", async () => {
+    const headers = { "X-Consul-Token": "first" };
+    nginx.local = atIndex(5, "订单");
+    await nginx.send(service, { headers });
+    await overloadFor(500);
+    for (let count = 0; count < 2; count++) assert.equal(await nginx.send(service, { headers }), "200 订单 (stale)");
+
+    nginx.local = atIndex(5, "current");
+    for (const other of [
+      { "X-Consul-Token": "second" },
+      { Authorization: "Bearer a" },
+      { "Cache-Control": "no-cache" },
+    ]) {
+      assert.equal(await nginx.send(service, { headers: { ...headers, ...other } }), "200 current");
+    }
+  });
+
+  it("stops sending an answer once the token has got a newer one, or has been denied", async () => {
     await store(service);
-    await overloadFor(3250);
+    await overloadFor(500);
+    assert.equal(await nginx.send(service), "200 stored (stale)");
+
+    nginx.local = atIndex(6, "newer");
+    await nginx.send(`${service}?consistent`);
+    assert.equal(await nginx.send(service), "200 newer (stale)");
+
+    nginx.local = (url) => (url.includes("/consul?") ? { status: 200 } : { status: 403, body: "ACL not found" });
+    await nginx.send("/v1/catalog/services");
+    assert.equal(await nginx.send(service), "403 ACL not found");
+  });
+
+  it("refreshes an answer of 1.5 s after it has sent it", async () => {
+    await store(service);
+    await overloadFor(1750);
+
     assert.equal(await nginx.send(service), "200 stored (stale)");
     assert.equal(await nginx.send(service), "200 current (stale)");
     assert.deepEqual(nginx.fetched, [`local ${service}`]);
-
-    random = 0.09;
-    await nginx.send(service);
-    assert.equal(nginx.fetched.length, 2);
   });
 
   it("serves no answer that would outlast a drain of 10 s, counted from when the agent was asked", async () => {
@@ -133,6 +157,29 @@ describe("a cache that lacks CPU", () => {
       const { sentBody, headersOut } = await nginx.route(first);
 
       assert.deepEqual({ body: sentBody, age: headersOut.Age }, { body: "stored", age: "0" });
+    });
+
+    it("sends one query for both while the agent's answer is late", async () => {
+      await store(first, second);
+      await overloadFor(4000);
+      nginx.local = delayed(1000, nginx.local);
+
+      for (const path of [first, second, first]) assert.equal(await nginx.send(path), "200 stored (stale)");
+      assert.equal(nginx.fetched.length, 1);
+    });
+
+    it("refreshes a token's answer once the other's has another index", async () => {
+      await refreshSecond(2000, 6);
+
+      assert.equal(await nginx.send(first), "200 stored (stale)");
+      assert.equal(await nginx.send(first), "200 current (stale)");
+    });
+
+    it("refreshes a token's answer before it is 30 s old", async () => {
+      await refreshSecond(26_000, 5);
+
+      assert.equal(await nginx.send(first), "200 stored (stale)");
+      assert.equal(await nginx.send(first), "200 current (stale)");
     });
 
     it("stops after 6 s if the other's has another index", async () => {
