@@ -21,6 +21,8 @@ import { maintenance } from "../../../../settings/blocks/maintenance";
 import { parseDeployedSettings } from "../../../../settings/loading/parse";
 import { collectWarnings } from "../../../../settings/warnings/list";
 import type { Expiry } from "../../../../stacks/outputs";
+import { ScheduledStack } from "../../../support/cli/scheduled-stack";
+import { useCleanupsPerTest } from "../../../support/runner/cleanup";
 import { createTempDir } from "../../../support/runner/temp-dir";
 
 const day = 86_400_000;
@@ -385,6 +387,34 @@ describe("the scheduled pipeline", () => {
     // An unreadable stack file fails this job, but the other stacks are still maintained.
     equal(runStep("0", "2"), 'stacks=["prod"]\n');
     match(workflow.jobs.maintain?.if ?? "", /!cancelled\(\) && needs\.window\.outputs\.stacks &&/);
+  });
+});
+
+describe("a scheduled renewal, if Consul has a hotfix", () => {
+  const defer = useCleanupsPerTest();
+
+  /** @param actions what the sync would do with the other items that differ */
+  function runSchedule(...actions: string[]) {
+    const stack = new ScheduledStack();
+    defer(() => stack.remove());
+    stack.deploy();
+
+    const differences = ["keep", ...actions].map((action) => ({ action }));
+    stack.write("contents-diff", JSON.stringify({ differences }));
+    return stack.runSchedule({ certificateDue: true });
+  }
+
+  it("runs, and still reports the drift", async () => {
+    const { status, updated, output } = await runSchedule();
+
+    deepEqual({ status, updated }, { status: 1, updated: true }, output);
+  });
+
+  it("does not run if it would overwrite another key", async () => {
+    const { updated, output } = await runSchedule("update");
+
+    equal(updated, false);
+    match(output, /the update that is due was not run/);
   });
 });
 

@@ -7,6 +7,7 @@ import { AddressInfo } from "net";
 import { basename, delimiter, join } from "path";
 import { createStatusCommand } from "../../../../cli/commands/status/command";
 import type { Observations } from "../../../../cli/health/checks";
+import { collectStatus } from "../../../../cli/health/collect";
 import { evaluateHealth } from "../../../../cli/health/evaluate";
 import { formatStatus } from "../../../../cli/health/format";
 import {
@@ -17,11 +18,12 @@ import {
   ServerFacts,
 } from "../../../../cli/health/cluster/query";
 import { findRemovedNodes } from "../../../../cli/health/cluster/removed-nodes";
-import { createDeployment } from "../../../../cli/deployment/deployment";
+import { createDeployment, openDeployment } from "../../../../cli/deployment/deployment";
 import { readStack, Stack } from "../../../../cli/deployment/stack";
 import { generatePrivateKey, issueSelfSignedCert } from "../../../../cli/local-cluster/certificates";
 import { FakeCloud, MutableSample } from "../../../../cli/offline/fake-cloud";
-import { readConfigWithoutAddOns } from "../../../support/program/edit";
+import { readConfigWithoutAddOns, readMinimalProdConfig } from "../../../support/program/edit";
+import type { ConsulClient, Request, Response } from "../../../../lib/consul/api/client";
 import { Command, probeQuorum } from "../../../../lib/consul/commands";
 import type { CommandResult } from "../../../../lib/transport/transport";
 import { loadSettings } from "../../../../settings";
@@ -1000,6 +1002,26 @@ describe("the status command", () => {
 
     equal(code, 1);
     match(stdout, /^- the servers reject the certificates of agents.*: node-1; /m);
+  });
+
+  it("names a profile's folder that its application may not read", async () => {
+    const apps = JSON.stringify([{ name: "orders", namespace: "shop", preset: "spring" }]);
+    const config = { ...readMinimalProdConfig(), "consul:version": serverVersion, "consul:apps": apps };
+    fakePulumi(directory, withFakeCluster(config), outputs);
+
+    const respond = (request: Request): Response =>
+      request.path.startsWith("kv/config/")
+        ? { request, status: 200, text: JSON.stringify(["config/orders/", "config/orders-prod/"]) }
+        : { request, status: 404, text: "" };
+    const consul: ConsulClient = {
+      send: (requests) => Promise.resolve(requests.map(respond)),
+      runScript: () => Promise.resolve(""),
+    };
+
+    const deployment = await openDeployment("prod", { cloud: new StatusCloud(fakeServers), consul });
+    const { status } = await collectStatus(deployment, { now: () => now });
+
+    match(status.toDo.join("\n"), /^"config\/orders-prod\/" has keys that consul:apps\[orders\] may not read/m);
   });
 
   it("exits with 1 if a server is stopped", async () => {

@@ -54,6 +54,19 @@ describe("the plan of `rotate all`", () => {
     );
   });
 
+  it("does not rotate an application's token a second time when it resumes", async () => {
+    const record = { "servers/billing": 2, "servers/orders": 2 };
+    const rotated = { name: "billing", tokenGeneration: 2, revokedGeneration: 1 };
+    const { apps } = parseAgentSettings({ apps: [rotated, { name: "orders" }] });
+
+    const { subjects } = await inspectAll([buildTarget("servers", { apps }, record)]);
+
+    deepEqual(
+      subjects.map(({ name }) => name),
+      ["the tokens of orders in servers"],
+    );
+  });
+
   it("does not start during another rotation", async () => {
     const target = buildTarget("servers", { gossip: { generation: 1, alsoAccepted: [2] } });
 

@@ -2,17 +2,28 @@ import { deepEqual, doesNotMatch, equal, match, rejects } from "assert/strict";
 import { existsSync } from "fs";
 import { writeFile } from "fs/promises";
 import { mock } from "node:test";
+import { delimiter } from "path";
 import { getHistory } from "../../../../../cli/commands/snapshot/history";
+import { runAction } from "../../../../../cli/commands/snapshot/run";
+import { FakeCloud } from "../../../../../cli/offline/fake-cloud";
 import { CommandBudget } from "../../../../../cli/snapshots/command-budget";
 import { StoredSnapshot } from "../../../../../cli/snapshots/inventory";
 import { Workspace } from "../../../../../cli/snapshots/workspace";
+import type { ConsulClient, Send } from "../../../../../lib/consul/api/client";
 import { encodeShard, shardKeyOf } from "../../../../../lib/contents/ledger";
 import { parseSnapshotTime } from "../../../../../lib/snapshots/files";
+import { FakeBucket } from "../../../../support/fakes/bucket";
+import { fakePulumi } from "../../../../support/fakes/pulumi";
 import { formatOrders, ordersKey } from "../../../../support/fixtures/orders-document";
+import { serverNames, serverVersion } from "../../../../support/fixtures/quorum-samples";
 import { buildSnapshot } from "../../../../support/fixtures/snapshot-file";
+import { readConfigWithoutAddOns } from "../../../../support/program/edit";
+import { useCleanupsPerTest } from "../../../../support/runner/cleanup";
+import { createTempDir } from "../../../../support/runner/temp-dir";
 
 describe("snapshot get --history", function () {
   this.timeout("1m");
+  const defer = useCleanupsPerTest();
   let workspace: Workspace;
   let downloaded: string[];
 
@@ -74,11 +85,11 @@ describe("snapshot get --history", function () {
   });
 
   /** A cluster that answers every transaction with these keys. */
-  function createCluster(keys: Record<string, string>) {
+  function createCluster(keys: Record<string, string>): ConsulClient {
     const Results = Object.entries(keys).map(([Key, value]) => ({ KV: { Key, Value: btoa(value), Flags: 0 } }));
-    const send = (requests: object[]) =>
+    const send: Send = (requests) =>
       Promise.resolve(requests.map((request) => ({ request, status: 200, text: JSON.stringify({ Results }) })));
-    return { send };
+    return { send } as ConsulClient;
   }
 
   it("ends with the live value, as a diff, and shows no old password or secret of the stack", async () => {
@@ -98,6 +109,35 @@ describe("snapshot get --history", function () {
     match(text, /\n {2}- +merchant: \[secret\]\n {2}\+ +merchant: \[secret\]\n/);
     match(text, /\nNow:\n {2}@@ -7,7 \+7,7 @@\n(.*\n){3} {2}- +maximum-pool-size: 10\n {2}\+ +maximum-pool-size: 50\n/);
     equal(text.match(/shutdown: graceful/g)?.length, 1);
+  });
+
+  it("masks a secret of the selected stack that no ledger records", async () => {
+    const bucket = new FakeBucket();
+    defer(() => bucket.stop());
+    bucket.put("prod/20270601T061700Z-consul-1.snap", buildSnapshot({ db: "merchant: hunter-m1\npool: 10\n" }));
+
+    const directory = createTempDir();
+    const config = {
+      ...readConfigWithoutAddOns("prod"),
+      "consul:contentsSecrets": JSON.stringify({ merchant: "hunter-m1" }),
+      "alicloud:accessKey": "key",
+      "alicloud:secretKey": "secret",
+    };
+    fakePulumi(directory, config, { outputsVersion: 1, managementToken: "management" });
+    const { PATH = "" } = process.env;
+    process.env.PATH = `${directory}${delimiter}${PATH}`;
+    defer(() => (process.env.PATH = PATH));
+
+    const clients = {
+      cloud: new FakeCloud({ names: serverNames, version: serverVersion }),
+      consul: createCluster({ db: "merchant: hunter-m1\npool: 50\n" }),
+      ossEndpoint: await bucket.listen(),
+    };
+    let output = "";
+    await runAction("get", undefined, { stack: "prod", history: "db", ...clients }, (text) => (output += text));
+
+    match(output, /\n {2}merchant: \[secret\]\n[^]*\nNow:\n[^]*\+pool: 50\n/);
+    doesNotMatch(output, /hunter/);
   });
 
   it("shows a key that is newer than every snapshot, and says if it cannot read the cluster", async () => {
