@@ -2,6 +2,7 @@ import { deepEqual, equal, match, notEqual, ok } from "assert/strict";
 import { readdirSync, readFileSync, writeFileSync } from "fs";
 import { join } from "path";
 import { readRunState } from "../../cli/local-cluster/cluster-directory";
+import { connectToSupervisor } from "../../cli/local-cluster/control";
 import { useCleanups } from "../support/runner/cleanup";
 import { assertApplicationsWork } from "../support/harness/applications";
 import { eventually } from "../support/harness/health";
@@ -143,6 +144,34 @@ describe("server, on a local cluster under write load", function () {
       notEqual((await listVoters())[1]?.ID, old?.ID);
       match(readdirSync(join(prod.directory, "snapshots/on-demand")).join(), /consul-[13]\.safety\.snap/);
       await assertApplicationsWork(prod);
+    });
+
+    it("replaces a server that has just joined again with its old data, as after a reboot between two runs", async () => {
+      const api = prod.api("consul-1");
+      const supervisor = connectToSupervisor(prod.directory, () => undefined);
+      const [, , old] = await listVoters();
+      const autopilot = await api.get<object>("operator/autopilot/configuration");
+
+      await api.put("operator/autopilot/configuration", { ...autopilot, ServerStabilizationTime: "1h" });
+      await supervisor.stopNode("consul-3");
+      await eventually("consul-3 is a peer", async () => {
+        const members = await api.get<{ Name: string; Status: number }[]>("agent/members");
+        notEqual(members.find(({ Name }) => Name === "consul-3")?.Status, 1);
+        await api.delete(`operator/raft/peer?id=${old?.ID}`).catch(() => undefined);
+        equal((await listVoters()).length, 2);
+      });
+      await supervisor.startNode("consul-3");
+      await eventually("consul-3 is not a healthy non-voter", async () => {
+        const { Servers } = await api.get<{ Servers: (Peer & { Healthy: boolean })[] }>("operator/autopilot/health");
+        ok(Servers.some(({ ID, Healthy, Voter }) => ID === old?.ID && Healthy && !Voter));
+      });
+
+      const command = startCli(prod.project, ...toArgs(["replace", "consul-3"]));
+      await command.waitForOutput(/Step \d of \d: Start/);
+      await api.put("operator/autopilot/configuration", autopilot);
+
+      match((await command.result).stdout, /Replaced consul-3/);
+      notEqual((await listVoters())[2]?.ID, old?.ID);
     });
 
     itWeekly("replaces the leader, although it is killed after the stop and after the start", async () => {

@@ -6,34 +6,30 @@ import { Deployment, openServersDeployment } from "../../deployment/deployment";
 import { showProgress } from "../../framework/output";
 import type { Plan, Step } from "../../operation/steps";
 import { assertControllable, createGate, formatSkipReminder, stopServer } from "./guards";
-import { evictServer, Membership, readMembership } from "./membership";
+import { evictServer, readMembership } from "./membership";
 import { createStartStep } from "./restart";
 import { createSnapshotStep } from "./snapshot";
 
+/**
+ * A second run repeats every step. A server that has joined again may still have its old data, for example if its host
+ * has rebooted since the first run removed it from Raft.
+ */
 export async function planReplacement(selected: Deployment, server: string): Promise<Plan> {
   const deployment = await openServersDeployment(selected);
   await assertControllable(deployment, [server]);
-
-  const subject = `${server} in ${deployment.name}`;
-  const start = createStartStep(deployment, [server]);
-  const conclusion = `Replaced ${server}. It is a healthy voter.${formatSkipReminder(deployment, [server])}`;
-
-  if (isAwaitingPromotion(await readMembership(deployment), server)) {
-    return { title: `Resume the replacement of ${subject}`, steps: [start], conclusion };
-  }
+  // Throws if there is no leader.
+  await readMembership(deployment);
 
   const errorTitle = `cannot replace ${server}`;
-  const steps = [
-    createSnapshotStep(deployment, errorTitle, [server]),
-    createResetStep(deployment, errorTitle, server),
-    start,
-  ];
-  return { title: `Replace ${subject}`, steps, conclusion };
-}
-
-/** Autopilot adds a new server as a non-voter, and promotes it once it has been healthy for 10 s. */
-function isAwaitingPromotion({ health }: Membership, server: string): boolean {
-  return health.some(({ Name, Healthy, Voter }) => Name === server && Healthy && !Voter);
+  return {
+    title: `Replace ${server} in ${deployment.name}`,
+    steps: [
+      createSnapshotStep(deployment, errorTitle, [server]),
+      createResetStep(deployment, errorTitle, server),
+      createStartStep(deployment, [server]),
+    ],
+    conclusion: `Replaced ${server}. It is a healthy voter.${formatSkipReminder(deployment, [server])}`,
+  };
 }
 
 /**
