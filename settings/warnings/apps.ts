@@ -8,7 +8,7 @@ import { formatNames } from "../../lib/util/names";
 /** Entries of `apps` and `logins` that grant more, or do less, than they seem to. */
 export function collectAppWarnings(settings: Settings): string[] {
   const overlapsByPrefix = Map.groupBy(
-    findOverlaps(settings),
+    findOverlaps(settings).filter((overlap) => !isTeamConfiguration(overlap)),
     ({ entry, field, prefix }) => `${entry}.${field} ${prefix}`,
   );
   const undrained = (settings.apps ?? []).filter(
@@ -23,6 +23,11 @@ export function collectAppWarnings(settings: Settings): string[] {
         `consul:apps[${name}].drainSeconds ${drainSeconds} has no effect: it needs consul:agents.controller, and an entry with a namespace and a service. Add those, or remove it`,
     ),
   ];
+}
+
+/** A KV prefix that is exactly the configuration of a team's services, as for its pipeline, is shared on purpose. */
+function isTeamConfiguration({ field, prefix, name }: Overlap): boolean {
+  return field !== "services" && name === `${prefix}*`;
 }
 
 /** Names that look like patterns. A key can have such a name too. */

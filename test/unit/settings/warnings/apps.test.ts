@@ -19,6 +19,19 @@ describe("warnings about apps and logins", () => {
   const cases: Readonly<Record<string, readonly [Change, ...string[]]>> = {
     "teams with prefixes of their own": [{ apps: [shop, { name: "pay", services: ["pay-*"] }, spring("shopping")] }],
     "a tool that writes every service's configuration": [{ apps: [shop, { name: "ci", kv: { write: ["config/"] } }] }],
+    "a pipeline and developers with exactly a team's configuration": [
+      {
+        apps: [
+          shop,
+          { name: "shop-config", kv: { write: ["config/shop-*"] } },
+          { name: "shop-readers", kv: { read: ["config/shop-*"] } },
+        ],
+      },
+    ],
+    "a KV prefix that is wider than a team's configuration": [
+      { apps: [shop, { name: "shop-config", kv: { write: ["config/shop*"] } }] },
+      "consul:apps[shop-config].kv.write config/shop also covers config/shop-* of consul:apps[shop]",
+    ],
     "another entry's service": [
       { apps: [spring("shop-cart"), shop, spring("shop-list")] },
       "consul:apps[shop].services shop-* also covers shop-cart of consul:apps[shop-cart], shop-list of consul:apps[shop-list]",
