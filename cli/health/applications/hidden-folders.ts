@@ -43,12 +43,10 @@ function findHiddenFolders(
   const names = [sharedContext, ...catalog, ...entries.flatMap(({ services }) => services)];
 
   return folders.flatMap((folder) => {
-    const context = findContext(folder, names);
-    const sharedFolder = `config/${sharedContext}/`;
+    // An entry need not list the name under which Spring reads, as with a login for a whole namespace.
+    const contexts = listContexts(folder, names);
     const readers = entries.filter((entry) =>
-      context === sharedContext
-        ? mayRead(entry, sharedFolder)
-        : context !== undefined && matchesService(entry.services, context),
+      contexts.some((context) => matchesService(entry.services, context) || mayRead(entry, `config/${context}/`)),
     );
 
     const denied = readers.filter((entry) => !mayRead(entry, folder)).map(({ key }) => key);
@@ -62,11 +60,12 @@ function findHiddenFolders(
   });
 }
 
-/** The longest name that the folder has, with or without a profile. So `orders-api` is no profile of `orders`. */
-function findContext(folder: string, names: readonly string[]): string | undefined {
+/** The names that the folder may have without a profile, from the longest known one: `orders-api` is no profile of `orders`. */
+function listContexts(folder: string, names: readonly string[]): string[] {
   const name = folder.slice("config/".length, -1);
   const starts = [...name.matchAll(/[^A-Za-z0-9]|$/g)].map(({ index }) => name.slice(0, index));
-  return starts.findLast((start) => matchesService(names, start));
+  const longestKnown = starts.findLastIndex((start) => matchesService(names, start));
+  return starts.slice(Math.max(longestKnown, 0));
 }
 
 function mayRead({ services, preset, kv, policy = "" }: Entry, folder: string): boolean {

@@ -78,6 +78,25 @@ describe("the folders that status reports as hidden", () => {
       ["application", "application,prod", "orders", "orders,prod"],
       ["orders,prod: orders"],
     ],
+    "an entry that reads a folder but lists no service of that name": [
+      [
+        { name: "report", kv: { read: ["config/report/"] } },
+        { name: "api", services: ["order-api"], kv: { read: ["config/order_api/"] } },
+      ],
+      ["order_api,prod", "report", "report,prod", "reports,prod"],
+      ["order_api,prod: api", "report,prod: report"],
+    ],
+    "another default context": [
+      [{ ...orders, kv: { read: ["config/common/"] } }],
+      ["common", "common,prod"],
+      ["common,prod: orders"],
+    ],
+    "an entry that also reads the folder of another's service": [
+      [orders, { name: "audit", kv: { read: ["config/orders/"] } }],
+      ["orders,prod", "orders-api"],
+      ["orders,prod: audit"],
+      ["orders-api"],
+    ],
   };
   for (const [name, [apps, folders, expected, catalog]] of Object.entries(cases)) {
     it(`are right for ${name}`, async () => deepEqual(await summarize(apps, folders, catalog), expected));
