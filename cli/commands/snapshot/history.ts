@@ -102,8 +102,8 @@ export async function getHistory(
     throw new Error([describeMissingKey(key, periods, longerKey), ...warnings].join("\n"));
   }
 
-  const lines = versions.flatMap((version, i) =>
-    formatVersion(key, version, versions.slice(0, i), secretsOf(settings)),
+  const lines = shareRecords(versions).flatMap((version, i, all) =>
+    formatVersion(key, version, all.slice(0, i), secretsOf(settings)),
   );
   if (!live) lines.push(`Now: unknown, so a later change may be missing. ${problem}`);
   return {
@@ -130,6 +130,14 @@ async function readLive(consul: ConsulClient | undefined, key: string): Promise<
 
 function findRecords(shard: Buffer | undefined, key: string): SecretUse[] {
   return decodeShard(shard?.toString() ?? "").filter(({ name }) => name === key);
+}
+
+/** A key can have the same secret before a stack manages it, and afterwards. No record of that time says so. */
+function shareRecords(versions: readonly Version[]): Version[] {
+  const all = versions.flatMap(({ records }) => records);
+  const withFields = all.filter(({ secretFields }) => secretFields);
+  const shared = withFields.length > 0 ? withFields : all;
+  return versions.map((version) => ({ ...version, records: [...version.records, ...shared] }));
 }
 
 /** Without this, the copies would use most of the day's commands, and only then fail. */

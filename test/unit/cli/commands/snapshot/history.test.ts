@@ -140,6 +140,24 @@ describe("snapshot get --history", function () {
     doesNotMatch(output, /hunter/);
   });
 
+  for (const [description, use] of Object.entries({
+    "a field": { secretFields: ["merchant"] },
+    "the whole value": {},
+  })) {
+    it(`masks an old secret in ${description} from before and after the stack managed the key`, async () => {
+      const key = { kind: "keys", name: ordersKey } as const;
+      const ledger = { [shardKeyOf(key)]: encodeShard([{ ...key, owner: "a", folder: "b", secret: true, ...use }]) };
+      const snapshots = [1, 2, 3, 4].map((n) => {
+        const value = formatOrders({ merchant: "hunter2", paymentTimeout: `${n}s` });
+        return store(`2027060${n}T061700Z-consul-1`, buildSnapshot({ [ordersKey]: value, ...(n === 2 && ledger) }));
+      });
+
+      const { lines } = await read(snapshots, ordersKey);
+
+      doesNotMatch(lines.join("\n"), /hunter/);
+    });
+  }
+
   it("shows a key that is newer than every snapshot, and says if it cannot read the cluster", async () => {
     const snapshots = storeDaily("a");
     const newKey = await read(snapshots, "new", { consul: createCluster({ new: "1" }) });
