@@ -103,9 +103,19 @@ function fieldsOf(line: string): string[] {
   return [...(name === undefined ? [] : [name]), ...(/^[\s#]*- /.test(line) ? [listItem] : [])];
 }
 
-/** The fields of a file that refer to secrets. */
-export function findSecretFields(template: string, secrets: Readonly<Record<string, string>>): string[] {
+/** The names further along a line, as in `a.name: 1` or `{ name: 1 }`. Someone may reformat a value in Consul. */
+function nestedFieldsOf(line: string): string[] {
+  return Array.from(line.matchAll(/[{,.]\s*["']?([\w-]+)["']?\s*[:=]/g), ([, name = ""]) => name);
+}
+
+/** As in a map from API keys to their clients. */
+const referenceInName = /^[\s#"\w.-]*\$\{pulumi-secret[^}]*\}["\w.-]*\s*[:=]/;
+
+/** The fields of a file that refer to secrets. Undefined if a secret is in the name of a field, which diffs show. */
+export function findSecretFields(template: string, secrets: Readonly<Record<string, string>>): string[] | undefined {
   const lines = template.split("\n").filter((line) => referencedSecrets(line).length > 0);
+  if (lines.some((line) => referenceInName.test(line))) return undefined;
+
   const spansLines = (line: string): boolean => (insertSecrets(line, secrets) as string).includes("\n");
   return lines.map((line) => (spansLines(line) ? anyField : (fieldsOf(line)[0] ?? anyField)));
 }
@@ -145,7 +155,8 @@ export function maskVersions(
   secrets: readonly string[],
   fields: readonly string[],
 ): string[][] {
-  const hasSecretField = (line: string): boolean => fieldsOf(line).some((field) => fields.includes(field));
+  const hasSecretField = (line: string): boolean =>
+    [...fieldsOf(line), ...nestedFieldsOf(line)].some((field) => fields.includes(field));
   const searched = secrets.filter((secret) => fields.length > 0 || secret.length >= minSecretLength);
 
   const versions = items.map((item) => {

@@ -82,6 +82,9 @@ describe("a contents diff", () => {
     "a field": ["merchant: ${pulumi-secret-json:a}", 'merchant: "hunter2"'],
     "a field that was commented out": ["merchant: ${pulumi-secret:a}", "# merchant: hunter2"],
     "a field that was wrapped": ["merchant: ${pulumi-secret:a}", "merchant:\n  hunter2"],
+    "a field in flow style": ["merchant: ${pulumi-secret:a}", "payment: { retries: 0, merchant: hunter2 }"],
+    "JSON that was compacted": ['"merchant": ${pulumi-secret-json:a}', '{"merchant":"hunter2"}'],
+    "a field with its whole path": ["merchant: ${pulumi-secret:a}", "payment.merchant: hunter2"],
     "a property": ["shop.merchant=${pulumi-secret:a}", "shop.merchant = hunter2"],
     "a URL": ["url: https://pay/${pulumi-secret:a}/hook", "url: https://pay/hunter2/hook"],
     "a list": ["ids:\n  - ${pulumi-secret:a}", "ids:\n  - hunter=2"],
@@ -101,6 +104,18 @@ describe("a contents diff", () => {
 
       match(text, /\n {4}-limit: /);
       doesNotMatch(text, /hunter/);
+    });
+  }
+
+  const namedBySecret = ["clients:\n  NAME: orders", "clients:\n  - NAME: orders", "shop.clients.NAME=orders"];
+  for (const text of namedBySecret) {
+    it(`shows no old secret that is the name of a field, in ${JSON.stringify(text)}`, () => {
+      const item = { kind: "keys", name: ordersKey, folder: "main", file: "data", secret: true } as const;
+      const template = text.replace("NAME", "${pulumi-secret:a}");
+      const declared = resolveItem({ ...item, value: template }, { contentsSecrets: { a: "hunter3" } });
+      const live = { ...item, value: text.replace("NAME", "hunter2") };
+
+      doesNotMatch(formatChanges([toChange({ ...item, declared, live, action: "update" })], ["hunter3"]), /hunter/);
     });
   }
 
