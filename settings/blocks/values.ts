@@ -53,7 +53,7 @@ export const generations = list(integer(1, 1000), "a list of generations such as
 export const grpc = flag
   .default(false)
   .describe(
-    "Enables gRPC over TLS on port 8503 for clients that can reach port 8501. Required by HashiCorp's catalog sync. See docs/operations/applications.md.",
+    "Enables gRPC over TLS on port 8503 for clients that can reach port 8501. Required by HashiCorp's catalog sync. See examples/catalog-sync/README.md.",
   );
 
 export const consulVersion = text(

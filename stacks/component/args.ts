@@ -394,7 +394,7 @@ export interface ConsulClusterArgs {
          */
         ui?: boolean;
         /**
-         * Enables gRPC over TLS on port 8503 for clients that can reach port 8501. Required by HashiCorp's catalog sync. See docs/operations/applications.md. Default: false.
+         * Enables gRPC over TLS on port 8503 for clients that can reach port 8501. Required by HashiCorp's catalog sync. See examples/catalog-sync/README.md. Default: false.
          */
         grpc?: boolean;
         /**
@@ -525,7 +525,7 @@ export interface ConsulClusterArgs {
               };
             };
         /**
-         * Enables gRPC over TLS on port 8503 for clients that can reach port 8501. Required by HashiCorp's catalog sync. See docs/operations/applications.md. Default: false.
+         * Enables gRPC over TLS on port 8503 for clients that can reach port 8501. Required by HashiCorp's catalog sync. See examples/catalog-sync/README.md. Default: false.
          */
         grpc?: boolean;
         /**

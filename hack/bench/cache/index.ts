@@ -27,13 +27,13 @@ const method = `Each pod has its own token, sends a heartbeat every 2 s, holds t
 a second. A call looks up its service unless the last answer is less than 2 s old. Each service has three instances, and \
 every 2 s one instance is replaced.`;
 
-const fiveRuns = { runs: 5, baselineRuns: 3, seconds: 60 };
+const fiveRuns = { runs: 5, baselineRuns: 2, seconds: 60 };
 
 export const benchmarkUsualNode = benchmarkSaturatedNode(usualNode, [1000 * parseQuantity(prodCpuRequest)], fiveRuns);
 export const benchmarkLargeNode = benchmarkSaturatedNode(largeNode, [getMillicores(largeNode)], fiveRuns);
-export const benchmarkOverloadedNode = benchmarkSaturatedNode(usualNode, [200, 100], {
-  runs: 3,
-  baselineRuns: 3,
+export const benchmarkOverloadedNode = benchmarkSaturatedNode(usualNode, [150, 100], {
+  runs: 2,
+  baselineRuns: 2,
   seconds: 30,
 });
 
@@ -104,7 +104,7 @@ function formatRuns({ name, buildFiles }: Target, outcomes: readonly Outcome[]):
 }
 
 export const benchmarkCpuUsage: Benchmark = async (binary, progress, commit) => {
-  const [runs, seconds] = [5, 15];
+  const [runs, seconds] = [5, 8];
   await using node = await SpringNode.start(binary);
   const runsByTarget = new Map(listTargets(node, commit).map((target) => [target, runs]));
   const rows: string[][] = [];

@@ -169,7 +169,10 @@ export class KeyHistory {
 
     const answer = { version: parseVersion(shape, reply?.status, String(reply?.body)), isStale: !!reply?.isStale };
     // It counts only if it was still the only server when the cache answered.
-    const survivor = { atSurvivor: this.failed.size === 2 ? atSurvivor : 0 };
+    const survivor = {
+      atSurvivor: this.failed.size === 2 ? atSurvivor : 0,
+      hasHungServer: [...this.failed.values()].includes("pause"),
+    };
     this.reads.push({ folder, shape, startedAt, endedAt: Date.now(), acknowledged, ...survivor, ...answer });
   }
 

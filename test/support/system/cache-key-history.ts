@@ -14,6 +14,8 @@ export interface Read {
   readonly acknowledged: number;
   /** What the only running server had before the read started, or 0. */
   readonly atSurvivor: number;
+  /** Whether a server was paused. An agent keeps sending its reads there, until gossip marks that server as failed. */
+  readonly hasHungServer: boolean;
   /** The write that the answer shows: 0 for a 404, and undefined for an error. */
   readonly version: number | undefined;
   readonly isStale: boolean;
@@ -66,7 +68,9 @@ function findViolation(read: Read, reads: readonly Read[], samples: readonly Ser
   const lacksKey = version === 0 || !read.shape.startsWith("data");
   const mustWait = canRegainQuorum(read, samples) && !isOverdue(read, reads);
   if (lacksKey && mustWait) return "a key is missing although the servers can regain quorum";
-  if (lacksKey && version < read.atSurvivor) return "the surviving server had a newer answer";
+
+  const mayMissSurvivor = read.hasHungServer && isOverdue(read, reads);
+  if (lacksKey && version < read.atSurvivor && !mayMissSurvivor) return "the surviving server had a newer answer";
   return undefined;
 }
 
