@@ -101,11 +101,12 @@ describe("a cache that lacks CPU", () => {
     for (let count = 0; count < 2; count++) assert.equal(await nginx.send(service, { headers }), "200 订单 (stale)");
 
     nginx.local = atIndex(5, "current");
-    for (const other of [
+    const others: Record<string, string>[] = [
       { "X-Consul-Token": "second" },
       { Authorization: "Bearer a" },
       { "Cache-Control": "no-cache" },
-    ]) {
+    ];
+    for (const other of others) {
       assert.equal(await nginx.send(service, { headers: { ...headers, ...other } }), "200 current");
     }
   });
