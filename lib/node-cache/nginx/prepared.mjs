@@ -1,5 +1,6 @@
 // Stored answers in a form that is ready to be sent. Parsing each request and decoding its stored answer would take most
 // of the CPU that an overloaded cache saves by not querying the agent.
+import answers from "./answer.mjs";
 import lookups from "./lookup.mjs";
 import store from "./store.mjs";
 
@@ -32,6 +33,8 @@ function create(request, requestKey) {
   const lookup = lookups.parse(request);
   const stored = lookup === undefined || lookup.isBlocking ? undefined : store.load(lookup);
   if (stored === undefined || stored.status !== 200) return undefined;
+  // Saving such an answer keeps concurrent ones out of the store, so the client may already have a newer one.
+  if (answers.isFiltered(stored)) return undefined;
 
   const head = {
     answerKey: lookup.answerKey,

@@ -3,6 +3,7 @@
 import answers from "./answer.mjs";
 import lookups from "./lookup.mjs";
 import sequence from "./sequence.mjs";
+import urls from "./url.mjs";
 
 /**
  * @typedef {import("./answer.mjs").Answer} Answer
@@ -173,7 +174,8 @@ function getQueryKey(lookup) {
  * @param {Lookup} lookup @param {Answer} answer @param {number} time when the query was sent
  */
 function confirmIndex(lookup, answer, time) {
-  if (!answer.index || !indexedPath.test(lookup.url.path)) return;
+  // The agent's own cache can lag.
+  if (!answer.index || !indexedPath.test(lookup.url.path) || urls.hasAny(lookup.url, ["cached"])) return;
 
   ngx.shared.indexes.set(getQueryKey(lookup), answers.getIndex(answer));
   ngx.shared.indexes.set(`${answer.index}${getQueryKey(lookup)}`, time);

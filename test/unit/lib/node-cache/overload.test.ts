@@ -125,6 +125,15 @@ describe("a cache that lacks CPU", () => {
     assert.equal(await nginx.send(service), "403 ACL not found");
   });
 
+  it("asks the agent if ACLs have filtered the stored answer", async () => {
+    nginx.local = atIndex(5, "[]", { "X-Consul-Results-Filtered-By-ACLs": "true" });
+    await nginx.send(service);
+    await overloadFor(500);
+    nginx.local = atIndex(5, "current");
+
+    assert.equal(await nginx.send(service), "200 current");
+  });
+
   it("refreshes an answer of 1.5 s after it has sent it", async () => {
     await store(service);
     await overloadFor(1750);
@@ -185,6 +194,14 @@ describe("a cache that lacks CPU", () => {
 
     it("stops after 6 s if the other's has another index", async () => {
       await refreshSecond(6250, 6);
+
+      assert.equal(await nginx.send(first), "200 current");
+    });
+
+    it("stops after 6 s if the other's comes from the agent's own cache", async () => {
+      await store(first);
+      await overloadFor(6250);
+      await nginx.send(`${second}&cached`);
 
       assert.equal(await nginx.send(first), "200 current");
     });
