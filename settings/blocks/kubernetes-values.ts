@@ -124,7 +124,7 @@ export const podMetadata = (pods: string) => ({
 });
 
 /** For the agent, and for its cache: enough for 60 pods that call ten services each (docs/operations/sizing.md). */
-export const prodCpuRequest = "300m";
+export const prodCpuRequest = "400m";
 
 interface ResourceDefaults {
   readonly cpu: string;

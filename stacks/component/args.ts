@@ -671,7 +671,7 @@ export interface ConsulClusterArgs {
        */
       requests?: {
         /**
-         * CPU request of the container. In `prod`, the default is 300m. Default: "100m".
+         * CPU request of the container. In `prod`, the default is 400m. Default: "100m".
          */
         cpu?: number | string;
         /**
@@ -777,7 +777,7 @@ export interface ConsulClusterArgs {
          */
         requests?: {
           /**
-           * CPU request of the container. In `prod`, the default is 300m. Default: "100m".
+           * CPU request of the container. In `prod`, the default is 400m. Default: "100m".
            */
           cpu?: number | string;
           /**

@@ -49,7 +49,7 @@ describe("consul:agents.cache", () => {
       return /"requests":\{"cpu":"(\w+)"/.exec(JSON.stringify(daemonSet?.inputs.spec))?.[1];
     };
 
-    assert.deepEqual([await readRequest("consul-agent", {}), await readRequest("consul-cache", {})], ["300m", "300m"]);
+    assert.deepEqual([await readRequest("consul-agent", {}), await readRequest("consul-cache", {})], ["400m", "400m"]);
     assert.equal(await readRequest("consul-cache", { resources: { limits: { cpu: "50m" } } }), "50m");
 
     const tooHigh = { requests: { cpu: "200m" }, limits: { cpu: "150m" } };

@@ -21,7 +21,7 @@ const usualNode = { pods: 60, services: 10, callsPerSecond: 2 };
 const largeNode = { pods: 100, services: 20, callsPerSecond: 2 };
 
 /** The rule in docs/operations/sizing.md. */
-const getMillicores = ({ pods, services }: typeof usualNode): number => Math.ceil((pods * services) / 2);
+const getMillicores = ({ pods, services }: typeof usualNode): number => Math.ceil((2 * pods * services) / 3);
 
 const method = `Each pod has its own token, sends a heartbeat every 2 s, holds two watches, and calls each service twice \
 a second. A call looks up its service unless the last answer is less than 2 s old. Each service has three instances, and \
@@ -31,7 +31,7 @@ const fiveRuns = { runs: 5, baselineRuns: 2, seconds: 60 };
 
 export const benchmarkUsualNode = benchmarkSaturatedNode(usualNode, [1000 * parseQuantity(prodCpuRequest)], fiveRuns);
 export const benchmarkLargeNode = benchmarkSaturatedNode(largeNode, [getMillicores(largeNode)], fiveRuns);
-export const benchmarkOverloadedNode = benchmarkSaturatedNode(usualNode, [150, 100], {
+export const benchmarkOverloadedNode = benchmarkSaturatedNode(usualNode, [300, 200], {
   runs: 2,
   baselineRuns: 2,
   seconds: 30,

@@ -51,7 +51,9 @@ export async function startCache(
   const args = ["--mount", "sh", "-euc", containerScript, "sh", await getImageRootfs(), ...cacheCommand];
   const env = { ...process.env, PATH: "/usr/sbin:/usr/bin:/sbin:/bin", HOST_IP: hostIp };
   const nginx = spawn("unshare", args, { cwd: root, env, stdio: ["ignore", "ignore", "pipe"] });
-  const closed = once(nginx, "close");
+  const kill = () => nginx.kill();
+  process.once("exit", kill);
+  const closed = once(nginx, "close").then(() => process.off("exit", kill));
   let log = "";
   nginx.stderr.on("data", (text: Buffer) => (log += text.toString()));
 

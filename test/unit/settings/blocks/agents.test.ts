@@ -16,7 +16,7 @@ function readCpuRequests(environment: string, agent?: object, cache?: object): o
 
 describe("the CPU requests of the agent and the cache", () => {
   it("are higher in prod", () => {
-    deepEqual(readCpuRequests("prod"), { agent: "300m", cache: "300m" });
+    deepEqual(readCpuRequests("prod"), { agent: "400m", cache: "400m" });
     for (const environment of ["staging", "dev"]) {
       deepEqual(readCpuRequests(environment), { agent: "100m", cache: "100m" });
     }
@@ -25,14 +25,14 @@ describe("the CPU requests of the agent and the cache", () => {
   it("stay as they are set in prod, each by itself", () => {
     const [cpu, memory] = [{ requests: { cpu: "100m" } }, { requests: { memory: "256Mi" } }];
 
-    deepEqual(readCpuRequests("prod", cpu, memory), { agent: "100m", cache: "300m" });
-    deepEqual(readCpuRequests("prod", memory, cpu), { agent: "300m", cache: "100m" });
+    deepEqual(readCpuRequests("prod", cpu, memory), { agent: "100m", cache: "400m" });
+    deepEqual(readCpuRequests("prod", memory, cpu), { agent: "400m", cache: "100m" });
   });
 
   it("do not exceed a limit in prod", () => {
     deepEqual(readCpuRequests("prod", { limits: { cpu: "150m" } }, { limits: { cpu: 1 } }), {
       agent: "150m",
-      cache: "300m",
+      cache: "400m",
     });
   });
 });
