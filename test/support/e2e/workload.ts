@@ -105,14 +105,14 @@ export function buildPendingPod(options: WorkloadOptions, nodeName: string): obj
   };
 }
 
-/** A pod that saturates a node, with the CPU request of five applications. @param args of pods/busy.js */
+/** A pod that saturates a node, and requests most of the CPU that is left there. @param args of pods/busy.js */
 export function buildBusyPod(options: WorkloadOptions, nodeName: string, args: readonly number[]): object {
   const container = {
     name: "busy",
     image: images.node,
     command: ["node", "/workload/busy.js", ...args.map(String)],
     env: buildAccess("orders", options).environment,
-    resources: { requests: { cpu: "1" } },
+    resources: { requests: { cpu: "700m" } },
   };
   const metadata = { name: "busy", namespace: appNamespace };
   return {
