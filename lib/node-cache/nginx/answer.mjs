@@ -42,12 +42,6 @@ function isFiltered(answer) {
   return getHeader(answer.headers, "x-consul-results-filtered-by-acls") !== undefined;
 }
 
-/** @param {Answer} answer @param {number} ageMs @returns {Answer} with the headers that show it to be old */
-function markAsOld(answer, ageMs) {
-  const headers = Object.entries({ "X-Consul-Cache": "stale", Age: String(Math.max(0, Math.floor(ageMs / 1000))) });
-  return Object.assign({}, answer, { headers: answer.headers.concat(headers) });
-}
-
 /** @param {Answer} answer @param {string} index @returns {Answer} */
 function replaceIndex(answer, index) {
   const others = answer.headers.filter((header) => header[0].toLowerCase() !== "x-consul-index");
@@ -61,4 +55,4 @@ function setHeaders(request, answer) {
   request.headersOut["Content-Length"] = answer.body.length;
 }
 
-export default { create, getHeader, getIndex, hasData, isFailure, isFiltered, markAsOld, replaceIndex, setHeaders };
+export default { create, getHeader, getIndex, hasData, isFailure, isFiltered, replaceIndex, setHeaders };

@@ -43,7 +43,7 @@ function lacksCpu(request) {
 function claimRefresh(answer, ageMs) {
   // Answers that were stored together must not expire together.
   const expiresSoon = Date.now() - answer.time > maxStoredMs * (1 - Math.random() / 3);
-  const needsOwnAnswer = expiresSoon || ngx.shared.indexes.get(answer.queryKey) !== answer.index;
+  const needsOwnAnswer = expiresSoon || store.getConfirmedIndex(answer.queryKey) !== answer.index;
   if (!needsOwnAnswer && ageMs <= refreshAfterMs) return false;
 
   const claim = `refresh ${needsOwnAnswer ? answer.answerKey : answer.queryKey}`;
@@ -58,7 +58,7 @@ function respond(request) {
   if (!lacksCpu(request) || request.method !== "GET" || !store.indexedPath.test(request.uri)) return false;
 
   const answer = preparedAnswers.load(request);
-  const ageMs = answer === undefined ? NaN : Date.now() - ngx.shared.indexes.get(`${answer.index}${answer.queryKey}`);
+  const ageMs = answer === undefined ? NaN : store.getIndexAgeMs(answer.queryKey, answer.index);
   const storedLimitMs = Math.min(maxStoredMs, 1000 * Number(request.variables.max_age_seconds));
   if (!(ageMs <= maxAgeMs) || Date.now() - answer.time > storedLimitMs) return false;
 

@@ -42,7 +42,7 @@ function create(request, requestKey) {
     index: Number(stored.index),
     markers: [lookup.tokenKey, lookup.pathKey, "tree /v1/"],
     position: stored.position,
-    time: store.readEntry(lookup).time,
+    time: stored.time,
     headers: stored.headers,
   };
   const body = String(stored.body);

@@ -48,9 +48,14 @@ function isMarkedSince(marker, position) {
   return Number(ngx.shared.answers.get(marker)) > position;
 }
 
+/** A fast check that saves building and reading the markers. @param {number} position @returns {boolean} */
+function hasMarkerSince(position) {
+  return ngx.shared.counters.get("last marker") > position;
+}
+
 /** @param {string[]} markers @param {number} position @returns {boolean} */
 function isAnyMarkedSince(markers, position) {
-  return ngx.shared.counters.get("last marker") > position && markers.some((marker) => isMarkedSince(marker, position));
+  return hasMarkerSince(position) && markers.some((marker) => isMarkedSince(marker, position));
 }
 
 /** A KV prefix can end anywhere, not only at a slash. @param {string} path @returns {string[]} the longest first */
@@ -69,13 +74,14 @@ function invalidate(change) {
 
 /** @param {Lookup} lookup @param {number} position @returns {boolean} */
 function isInvalidatedSince(lookup, position) {
-  if ((ngx.shared.counters.get("last marker") || 0) <= position) return false;
+  if (!hasMarkerSince(position)) return false;
 
   const prefixes = listPrefixes(lookup.url.path);
   const kind = lookups.isList(lookup) ? "list" : "key";
   const trees = prefixes.map((prefix) => `tree ${prefix}`);
+  const markers = [lookup.tokenKey, lookup.pathKey, `${kind} ${prefixes[0]}`].concat(trees);
 
-  return isAnyMarkedSince([lookup.tokenKey, lookup.pathKey, `${kind} ${prefixes[0]}`].concat(trees), position);
+  return markers.some((marker) => isMarkedSince(marker, position));
 }
 
 /** @param {Lookup} lookup @returns {Entry | undefined} even if it may not be served */
@@ -142,7 +148,7 @@ function save(lookup, answer, ageMs) {
   write(lookup.answerKey, JSON.stringify(entry));
 }
 
-/** @param {Lookup} lookup @returns {Answer | undefined} with the headers that show it to be old */
+/** @param {Lookup} lookup @returns {(Answer & { time: number }) | undefined} with the headers that show it to be old */
 function load(lookup) {
   const entry = readEntry(lookup);
   if (!lookup.allowsStored || entry === undefined || isInvalidatedSince(lookup, entry.position)) return undefined;
@@ -154,8 +160,10 @@ function load(lookup) {
   const content = ngx.shared.answers.get(`content ${lookup.answerKey}`);
   if (content === undefined || ageMs > lookup.maxAgeMs) return undefined;
 
-  const answer = answers.create(entry.position, entry.status, entry.headers, Buffer.from(content, "base64"));
-  return answers.markAsOld(answer, ageMs);
+  const ageHeaders = Object.entries({ "X-Consul-Cache": "stale", Age: String(Math.max(0, Math.floor(ageMs / 1000))) });
+  const headers = entry.headers.concat(ageHeaders);
+  const answer = answers.create(entry.position, entry.status, headers, Buffer.from(content, "base64"));
+  return Object.assign(answer, { time: entry.time });
 }
 
 /** @param {Lookup} lookup @param {string | undefined} index @returns {boolean} whether it can serve an answer with that index */
@@ -181,6 +189,16 @@ function confirmIndex(lookup, answer, time) {
   ngx.shared.indexes.set(`${answer.index}${getQueryKey(lookup)}`, time);
 }
 
+/** @param {string} queryKey @returns {number | undefined} the index that was confirmed last */
+function getConfirmedIndex(queryKey) {
+  return ngx.shared.indexes.get(queryKey);
+}
+
+/** @param {string} queryKey @param {number} index @returns {number} since it was confirmed; NaN if that is not known */
+function getIndexAgeMs(queryKey, index) {
+  return Date.now() - ngx.shared.indexes.get(`${index}${queryKey}`);
+}
+
 /** Applies the rules for stored answers to a follower's copy. @param {Lookup} lookup @param {Answer} answer @returns {boolean} */
 function allowsCopy(lookup, answer) {
   const entry = readEntry(lookup) || { position: 0, hasLock: false };
@@ -204,5 +222,7 @@ export default {
   servesIndex,
   getQueryKey,
   confirmIndex,
+  getConfirmedIndex,
+  getIndexAgeMs,
   allowsCopy,
 };
