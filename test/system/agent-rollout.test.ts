@@ -1,5 +1,6 @@
 import * as k8s from "@kubernetes/client-node";
 import { deepEqual, equal, match, ok, rejects } from "assert/strict";
+import type { AddOnHealth } from "../../cli/health/add-ons/add-ons";
 import { chunk } from "../../lib/util/collections";
 import { useCleanups } from "../support/runner/cleanup";
 import { describeWeekly } from "../support/runner/scope";
@@ -137,6 +138,15 @@ describe("agent rollout on a real API server", function () {
     const failure = /the cache rollout failed.*\n {2}cn-hangzhou\.\S+: pod consul-cache-\w+: ImagePullBackOff\n/;
     const readProblems = async () => (await readCacheHealth(kube.kubeconfigFile)).problems.join("\n");
 
+    /** Simulated pods serve no metrics, so `status` must say that it has not checked their CPU. */
+    async function readRolloutHealth(): Promise<AddOnHealth> {
+      const { problems, toDo } = await readCacheHealth(kube.kubeconfigFile);
+      const [cpuCheck = "", ...others] = toDo;
+
+      match(cpuCheck, /^cannot check whether every cache has enough CPU/);
+      return { problems, toDo: others };
+    }
+
     it("fails if no cache starts, and `status` names the nodes", async () => {
       match(await readProblems(), /consul-cache does not exist; run `pulumi up -s prod --refresh /);
 
@@ -161,7 +171,7 @@ describe("agent rollout on a real API server", function () {
       const surged = (await agents.listNodes("with", missingImage, "cache")).filter((node) => node !== lostNode);
       ok(surged.length <= 2, `a second pod takes room on ${surged.length} of 11 nodes`);
 
-      const { problems, toDo } = await readCacheHealth(kube.kubeconfigFile);
+      const { problems, toDo } = await readRolloutHealth();
       deepEqual(problems, []);
       match(toDo.join(), /^the cache rollout has not finished on \d+ of the nodes/);
     });
@@ -173,13 +183,13 @@ describe("agent rollout on a real API server", function () {
 
       await rollOutCache(kube, "nginx:2");
 
-      deepEqual(await readCacheHealth(kube.kubeconfigFile), { problems: [], toDo: [] });
+      deepEqual(await readRolloutHealth(), { problems: [], toDo: [] });
     });
 
     it("is healthy just after a node was deleted", async () => {
       await kube.kubeconfig.makeApiClient(k8s.CoreV1Api).deleteNode({ name: realNodes.at(-1)?.metadata.name ?? "" });
 
-      deepEqual(await readCacheHealth(kube.kubeconfigFile), { problems: [], toDo: [] });
+      deepEqual(await readRolloutHealth(), { problems: [], toDo: [] });
     });
 
     it("is reported as unchecked by a `status` that may not read it", async () => {

@@ -2,7 +2,7 @@ import * as k8s from "@kubernetes/client-node";
 import { ok } from "assert/strict";
 import { runFixture } from "../../../cli/offline/fixtures";
 import type { Deployment } from "../../../cli/deployment/deployment";
-import type { AddOnHealth } from "../../../cli/health/add-ons/add-ons";
+import { AddOnHealth, checkStacks } from "../../../cli/health/add-ons/add-ons";
 import { queryCache } from "../../../cli/health/add-ons/cache";
 import { AgentDaemonSet } from "../../../lib/update/agents/daemon-set";
 import { defaultTimeouts, Timeouts } from "../../../lib/update/agents/deadlines";
@@ -220,7 +220,8 @@ export async function waitForCache(kube: Kube, timeouts: Partial<Timeouts> = {})
 export function readCacheHealth(kubeconfig: string): Promise<AddOnHealth> {
   const settings = { agents: { platform: "kubernetes", cache: { enabled: true } } } as PlainSettings;
   const kubernetes: Deployment["kubernetes"] = () => Promise.resolve({ kubeconfig, namespace });
-  return queryCache({ name: "prod", settings, kubernetes } as Deployment);
+  const stacks = [{ name: "prod", settings, kubernetes } as Deployment];
+  return checkStacks(Promise.resolve({ stacks, toDo: [] }), "the node-local cache", queryCache);
 }
 
 /** Builds a service on each pair of neighboring nodes, which a rollout in list order would empty. */
