@@ -6,6 +6,7 @@ import { getRun } from "../../components/pulumi/run";
 import { Cloud } from "../../lib/alicloud/cloud";
 import { expandConfigTags } from "../../lib/instance/tags";
 import { Transport } from "../../lib/transport/transport";
+import { getNameOfStack, getOrganizationOfStack, placeholderOrganization } from "../../lib/util/stack-reference";
 import { loadSettings, Settings } from "../../settings";
 import { createStandaloneStack } from "../../stacks/standalone";
 import { readProject } from "../project/stack-file";
@@ -92,6 +93,7 @@ class FailureTracker {
 /**
  * Runs the Pulumi program in this process under Pulumi's mocks, and waits until every resource is registered. Runs must
  * not overlap, because the Pulumi runtime is global.
+ * @param stack with its organization, if the commands in warnings must name one
  * @param config the stack's full configuration; structured values are JSON-encoded
  * @param program defaults to the equivalent of index.ts
  * @throws the program's error, or the first error from a provider or an output
@@ -120,7 +122,8 @@ export async function runProgram(
     },
     call: (args) => failures.track(() => providers.call(args)),
   };
-  await pulumi.runtime.setMocks(mocks, project.name, stack, dryRun, "organization");
+  const organization = getOrganizationOfStack(stack) ?? placeholderOrganization;
+  await pulumi.runtime.setMocks(mocks, project.name, getNameOfStack(stack), dryRun, organization);
   pulumi.runtime.setAllConfig({ ...config });
   getRun().hasFakeServers = true;
   const resources = recordResources();

@@ -233,7 +233,7 @@ describe("npm run preview", () => {
 
     deepEqual([code, out], [2, ""]);
     match(error, /^preview: stack file Pulumi.porduction.yaml not found; available stacks: dev, local, prod, .*\n$/);
-    await rejects(preview("../prod"), /stack file Pulumi\.\.\.\/prod\.yaml not found/);
+    await rejects(preview("../missing"), /stack file Pulumi\.missing\.yaml not found/);
   });
 
   it("requires a stack if none is selected", async () => {

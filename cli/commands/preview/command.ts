@@ -1,6 +1,5 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { formatDocsPath } from "../../../lib/util/hints";
-import { getNameOfStack } from "../../../lib/util/stack-reference";
 import { defineCommand, formatExamples, throwAsUsageError, UsageError } from "../../framework/command";
 import { resolveStack, stackOption } from "../../framework/options";
 import { stdoutHasColours } from "../../framework/output";
@@ -52,12 +51,11 @@ export const previewCommand = defineCommand(
     }
     if (options.allowTokenRemoval) throw new UsageError("--allow-token-removal needs --live");
 
-    const stack = getNameOfStack(reference);
     const { stableJson } = await import("../../../lib/util/stable-json");
     const { formatPreview } = await import("./format");
     const { preview } = await import("./preview");
 
-    const result = await preview(stack).catch(throwAsUsageError);
+    const result = await preview(reference).catch(throwAsUsageError);
 
     write(
       options.json ? stableJson(result) : formatPreview(result, { full: options.full, colours: stdoutHasColours() }),

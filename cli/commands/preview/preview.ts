@@ -15,6 +15,7 @@ import { projectDir } from "../../project/paths";
 import { readStackFile } from "../../project/stack-file";
 import { listSecretSettings } from "../../redaction/known-secrets";
 import { listSecretForms } from "../../../lib/util/redact";
+import { getNameOfStack } from "../../../lib/util/stack-reference";
 import { createSearch } from "../../../lib/util/text-search";
 import { formatUnresolvedSettings, formatYaml, Preview, PreviewResource, ResourceDiff } from "./format";
 import { formatGoldenFile, readGoldenFile } from "./golden-files";
@@ -32,15 +33,20 @@ export function toPolicyResource({ type, name, urn, inputs, secretInputs, option
  * @param directory holds Pulumi.yaml and the stack file
  * @throws if the stack has no file, is too large, or its settings are invalid
  */
-export async function preview(stack: string, golden = readGoldenFile(stack), directory = projectDir): Promise<Preview> {
+export async function preview(
+  reference: string,
+  golden = readGoldenFile(getNameOfStack(reference)),
+  directory = projectDir,
+): Promise<Preview> {
+  const stack = getNameOfStack(reference);
   const { config, unresolved } = readStackFile(stack, directory);
   checkSize(measureConfig(config));
   const userProgram = findUserProgram(directory, stack);
 
   const running =
     userProgram === undefined
-      ? runFixture(stack, undefined, undefined, { ...config })
-      : runUserProgram(userProgram, stack, config);
+      ? runFixture(reference, undefined, undefined, { ...config })
+      : runUserProgram(userProgram, reference, config);
   const run = await running.catch((cause: unknown) => {
     if (unresolved.length === 0) throw cause;
     // An encrypted setting counts as unset here, which may be the real cause of a validation error.
