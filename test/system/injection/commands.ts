@@ -119,9 +119,8 @@ export function describeCommands(getKube: () => Kube): void {
     it("is not judged by a user without permission", async () => {
       match(await verify(await connectToApi({ kubeconfig: viewer })), /^warn: .* store, strict .*cannot create.*$/);
 
-      const { problems, toDo } = await getStatus(viewer);
-      deepEqual(problems, []);
-      match(toDo.join(), /^cannot check the admission policies: .*forbidden/);
+      // `status` reports a check that fails in this way as not done.
+      await rejects(getStatus(viewer), /mutatingadmissionpolicies.* is forbidden/);
     });
 
     it("restarts a labelled Deployment, and first names a pod that nothing would replace", async () => {
