@@ -1,7 +1,7 @@
 // Maps the repository's Markdown files, and the links in them, to pages of the documentation site. In the repository,
 // links point to files so that they work on GitHub and in editors. This module does not need the site's dependencies.
 import { posix } from "path";
-import { japaneseReadme } from "./translated-pages";
+import { findChinesePage, japaneseReadme } from "./translated-pages";
 
 /** For each language: its site folder, the README that is its home page, and its docs folder in the repository. */
 export const languages = {
@@ -106,10 +106,14 @@ export function buildSidebar(indexPath: string, markdown: string): SidebarGroup<
 
 /**
  * Most of the reference and the contributors' pages are in English, but the Chinese site has copies, so that readers keep their
- * sidebar and can search the reference. Points a link from a Chinese page at the copy.
+ * sidebar and can search the reference. Points a link from a Chinese page at the copy. A translated page has no copy, and its
+ * translation has other anchors.
  * @param page the site path of the page that contains the link
  */
 export function keepLanguage(page: string, link: string): string {
   const { folder } = languages.zh;
-  return page.startsWith(folder) && /^\/(reference|contributing)\//.test(link) ? `/${folder}${link.slice(1)}` : link;
+  if (!page.startsWith(folder) || !/^\/(reference|contributing)\//.test(link)) return link;
+
+  const source = toSourcePath(link.slice(1).replace(/\.html(#.*)?$/, ".md"));
+  return findChinesePage(source) === undefined ? `/${folder}${link.slice(1)}` : link;
 }

@@ -96,6 +96,7 @@ describe("the documentation site", () => {
 
   it("keeps readers of a Chinese page on the Chinese site when they open the reference", () => {
     equal(keepLanguage("zh/index.md", "/reference/cli.html#init"), "/zh/reference/cli.html#init");
+    equal(keepLanguage("zh/index.md", "/reference/clients.html#locks"), "/reference/clients.html#locks");
     equal(keepLanguage("zh/index.md", "/"), "/");
     equal(keepLanguage("index.md", "/reference/cli.html"), "/reference/cli.html");
   });
