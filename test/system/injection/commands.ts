@@ -2,6 +2,8 @@
 import type { V1Pod } from "@kubernetes/client-node";
 import { deepEqual, equal, match, rejects } from "assert/strict";
 import { checkInjection } from "../../../cli/commands/verify/injection";
+import type { Deployment } from "../../../cli/deployment/deployment";
+import { checkStacks } from "../../../cli/health/add-ons/add-ons";
 import { queryPolicies } from "../../../cli/health/add-ons/injection";
 import { appLabel } from "../../../lib/apps/injection";
 import { connectToApi, KubernetesApi } from "../../../lib/kubernetes/api";
@@ -55,11 +57,11 @@ export function describeCommands(getKube: () => Kube): void {
     const expectVerify = (expected: RegExp) =>
       kube.waitFor("the change is in effect", async () => match(await verify(), expected));
 
-    const getStatus = (kubeconfig = kube.kubeconfigFile, settings = buildSettings()) =>
-      queryPolicies({
-        settings,
-        kubernetes: () => Promise.resolve({ kubeconfig, namespace: "consul" }),
-      });
+    const getStatus = (kubeconfig = kube.kubeconfigFile, settings = buildSettings()) => {
+      const kubernetes: Deployment["kubernetes"] = () => Promise.resolve({ kubeconfig, namespace: "consul" });
+      const stacks = [{ name: "prod", settings, kubernetes } as Deployment];
+      return checkStacks(Promise.resolve({ stacks, toDo: [] }), "the admission policies", queryPolicies);
+    };
 
     async function listPods(): Promise<V1Pod[]> {
       return (JSON.parse((await api("GET", `/api/v1/namespaces/${namespace}/pods`)).body) as { items: V1Pod[] }).items;
@@ -119,8 +121,9 @@ export function describeCommands(getKube: () => Kube): void {
     it("is not judged by a user without permission", async () => {
       match(await verify(await connectToApi({ kubeconfig: viewer })), /^warn: .* store, strict .*cannot create.*$/);
 
-      // `status` reports a check that fails in this way as not done.
-      await rejects(getStatus(viewer), /mutatingadmissionpolicies.* is forbidden/);
+      const { problems, toDo } = await getStatus(viewer);
+      deepEqual(problems, []);
+      match(toDo.join(), /^cannot check the admission policies: .*forbidden/);
     });
 
     it("restarts a labelled Deployment, and first names a pod that nothing would replace", async () => {
